@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Mail, Protocol};
-use quorumscope_core::raft::{AllOn, Config, HardState, Message, Raft, Snapshots};
+use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft, Snapshots};
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Digest, Mono, NodeId, Now, RequestNumber, Wall};

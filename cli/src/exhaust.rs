@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_lab::exhaust::{Bounds, Counterexample, Figures, Search, Standing};
 use quorumscope_lab::scenario::rule;
 use serde::Serialize;

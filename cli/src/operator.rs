@@ -6,9 +6,9 @@
 //! with a new disk waits for an operator, and is told too. None of it is a failure of the run, and the scenario's author
 //! should know.
 
-use quorumscope_core::bft::epoch;
 use quorumscope_core::event::{ChangeFate, Event};
 use quorumscope_core::record::{Body, Record};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::why;

@@ -10,7 +10,7 @@ use quorumscope_core::types::{Digest, Time};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::sim::Coverage;
-use quorumscope_lab::trace::view::Violation;
+use quorumscope_lab::view::Violation;
 use serde::Serialize;
 
 use crate::failure::Failure;

@@ -15,8 +15,8 @@ use quorumscope_lab::scenario::{
     ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, ProtocolName, Run, Scenario, UNDECIDED,
 };
 use quorumscope_lab::trace::file::{self, Header};
-use quorumscope_lab::trace::view::Violation;
 use quorumscope_lab::trace::voters;
+use quorumscope_lab::view::Violation;
 use serde::Serialize;
 
 use crate::failure::Failure;

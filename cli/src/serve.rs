@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use quorumscope_core::raft::{AllOn, Config, Profile, Snapshots};
+use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_node::{Host, HostError, HostSettings, NoEntropy, random_token};
 use quorumscope_relay::{PEER_PATH, Relay, RelayError, RoomSettings, Settings, Tokens};

@@ -12,8 +12,8 @@ use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::scenario::{MessageKind, ProtocolName, is_kind, read_span, unknown};
 use quorumscope_lab::trace::narrate;
-use quorumscope_lab::trace::view::Content;
 use quorumscope_lab::trace::why::{self, Explanation};
+use quorumscope_lab::view::Content;
 
 use crate::failure::Failure;
 use crate::report;

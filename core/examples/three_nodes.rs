@@ -9,7 +9,7 @@ use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{SessionAnswer, Sessions};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Outcome, Protocol};
-use quorumscope_core::raft::{AllOn, Config, ConfigError, Raft};
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, Raft};
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, NodeId, Now, RequestNumber};

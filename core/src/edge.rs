@@ -112,7 +112,7 @@ mod tests {
     use crate::machine::kv::{KeyValue, Operation};
     use crate::machine::range_of;
     use crate::machine::session::Payload;
-    use crate::raft::testing::entry;
+    use crate::protocols::raft::testing::entry;
 
     fn set(key: &str, value: &str) -> Arc<Entry> {
         let command = Operation::Set { key: key.into(), value: value.into() }.encode();

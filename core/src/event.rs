@@ -7,10 +7,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::bft::hybrid::rounds;
-use crate::bft::{epoch, evidence, hotstuff, hybrid, pbft};
 use crate::membership::Membership;
 use crate::protocol::ReadHow;
+use crate::protocols::hybrid::rounds;
+use crate::protocols::{hotstuff, hybrid, pbft};
+use crate::replica::{epoch, evidence};
 use crate::types::{LogIndex, NodeId, Span, Term};
 
 mod reason;

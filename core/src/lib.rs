@@ -1,12 +1,11 @@
 //! Consensus protocols as deterministic state machines.
 //!
 //! No I/O, no clock, no entropy, no async: time and randomness are inputs,
-//! promises are data. Start with [`protocol`], then [`raft`].
+//! promises are data. Start with [`protocol`], then [`protocols::raft`].
 
 // Tests may; a protocol path says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
 
-pub mod bft;
 pub mod crypto;
 pub mod digest;
 pub mod edge;
@@ -17,10 +16,11 @@ pub mod log;
 pub mod machine;
 pub mod membership;
 pub mod protocol;
+pub mod protocols;
 pub mod quorum;
-pub mod raft;
 pub mod readable;
 pub mod record;
+pub mod replica;
 pub mod rng;
 pub mod rules;
 pub mod snapshot;

@@ -22,14 +22,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::bft::evidence::Conviction;
-use crate::bft::{Bundle, Reply};
 use crate::crypto::Claim;
 use crate::edge::Edge;
 use crate::entry::Proposal;
 use crate::event::Event;
 use crate::membership::MembershipChange;
 use crate::record::{AnyHard, AnyMessage, NodeStatus};
+use crate::replica::evidence::Conviction;
+use crate::replica::{Bundle, Reply};
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
 
@@ -72,7 +72,7 @@ pub use operator::OperatorAnswer;
 ///     handed in, whatever its client has set.
 /// 11. A message or request is handed in once all signatures hold that [`claims`](Self::claims) and
 ///     [`request_claims`](Self::request_claims) list at that moment: who verifies ahead of a step asks anew where the
-///     members ([`epoch`](crate::bft::epoch)) have changed. Of one that fails, [`Input::Forged`] tells whose channel it
+///     members ([`epoch`](crate::replica::epoch)) have changed. Of one that fails, [`Input::Forged`] tells whose channel it
 ///     came on.
 pub trait Protocol: Clone {
     /// What its nodes say to each other.
@@ -86,7 +86,7 @@ pub trait Protocol: Clone {
     /// between nodes and between incarnations (timeouts would repeat otherwise).
     ///
     /// The settings make sense already: whoever reads them checks them, once for all nodes.
-    /// [`Raft::recover`](crate::raft::Raft::recover) does both.
+    /// [`Raft::recover`](crate::protocols::raft::Raft::recover) does both.
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, seed: u64, now: Now) -> Self;
 
     /// Takes one input and writes down what follows from it.
@@ -148,7 +148,7 @@ pub enum Input<M> {
         results: Vec<Applied>,
     },
     /// An operator asks for other members. Raft answers by [`Effect::AnswerOperator`]; where nodes may lie it does nothing,
-    /// and voters change by requests that are ordered ([`epoch`](crate::bft::epoch)).
+    /// and voters change by requests that are ordered ([`epoch`](crate::replica::epoch)).
     Reconfigure(MembershipChange),
     /// The snapshot that [`Effect::Snapshot`] asked for is made.
     SnapshotTaken {

@@ -20,11 +20,11 @@ use core::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::bft::epoch::{self, Kept as _};
-use crate::bft::{hotstuff, hybrid, pbft};
 use crate::event::Event;
 use crate::protocol::Outcome;
-use crate::raft;
+use crate::protocols::raft;
+use crate::protocols::{hotstuff, hybrid, pbft};
+use crate::replica::epoch::{self, Kept as _};
 use crate::storage::{Hard, Write};
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Time,

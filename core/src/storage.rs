@@ -269,7 +269,8 @@ mod tests {
 
     fn image(terms: &[u64]) -> DiskImage<u64> {
         let mut image = DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
-        let entries = terms.iter().zip(1..).map(|(term, index)| Arc::new(crate::raft::testing::entry(index, *term)));
+        let entries =
+            terms.iter().zip(1..).map(|(term, index)| Arc::new(crate::protocols::raft::testing::entry(index, *term)));
         image.log = entries.collect();
         image
     }
@@ -313,7 +314,8 @@ mod tests {
     #[test]
     fn the_log_goes_on_after_its_base_and_a_gap_changes_nothing() {
         let mut image = image(&[1, 1]);
-        let next = |index| [Arc::new(crate::raft::testing::entry(index, 3))].into_iter().collect::<Entries>();
+        let next =
+            |index| [Arc::new(crate::protocols::raft::testing::entry(index, 3))].into_iter().collect::<Entries>();
         let gap = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(7)));
         assert_eq!(image.apply(&gap), Err(Gap { expected: LogIndex(6), found: LogIndex(7) }));
         assert_eq!((image.base, held(&image)), (Base::NONE, vec![1, 2]));

@@ -17,7 +17,7 @@ use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _, ReadHow, ReadRequest};
-use quorumscope_core::raft::{
+use quorumscope_core::protocols::raft::{
     AllOn, AppendEntries, AppendEntriesReply, AppendOutcome, Config, FeedEdge, HardState, InstallOutcome,
     InstallSnapshot, InstallSnapshotReply, Message, Raft, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed,
     RequestVote, RequestVoteReply, Snapshots, TimeoutNow,

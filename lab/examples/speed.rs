@@ -11,7 +11,7 @@
 
 use std::time::Instant;
 
-use quorumscope_core::raft::{Config, Switches};
+use quorumscope_core::protocols::raft::{Config, Switches};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup, Simulation, Workload};
 

@@ -18,7 +18,7 @@ use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{Effects, Input, OperatorAnswer, Outcome, Protocol, ReadRequest};
-use quorumscope_core::raft::{Log, Raft};
+use quorumscope_core::protocols::raft::{Log, Raft};
 use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::storage::{DiskImage, Write};

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::{
+use quorumscope_core::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply, Snapshots,
 };
 use quorumscope_core::record::Role;
@@ -74,7 +74,7 @@ fn a_single_node_elects_itself_commits_and_answers() {
 #[test]
 fn a_message_that_waits_for_a_write_leaves_only_once_it_is_durable() {
     let mut node = start(&[N1, N2], &formatted(&[N1, N2]));
-    let request = quorumscope_core::raft::RequestVote {
+    let request = quorumscope_core::protocols::raft::RequestVote {
         term: Term(1),
         last_log_index: LogIndex(0),
         last_log_term: Term(0),

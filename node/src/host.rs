@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorumscope_core::raft::{AllOn, Config, ConfigError, HardState};
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
 use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};

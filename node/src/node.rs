@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::OperatorAnswer;
-use quorumscope_core::raft::{AllOn, Config, ConfigError, HardState};
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::NodeId;
 use tokio::sync::{mpsc, oneshot, watch};

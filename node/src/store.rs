@@ -98,7 +98,7 @@ impl<H: Hard + Send + Sync + 'static> Store<H> for MemoryStore<H> {
 mod tests {
     use super::*;
     use crate::{Address, Clock, Node, NodeSettings};
-    use quorumscope_core::raft::{AllOn, Config, HardState};
+    use quorumscope_core::protocols::raft::{AllOn, Config, HardState};
     use quorumscope_core::types::Term;
     use quorumscope_core::wire::{Hello, Role};
 

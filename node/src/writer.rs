@@ -3,7 +3,7 @@
 //! In batches: whatever has gathered while the store was busy is one batch, so
 //! that one sync covers it all. The loop of `node` hears the last ticket.
 
-use quorumscope_core::raft::HardState;
+use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::Ticket;
 use tokio::sync::{mpsc, watch};

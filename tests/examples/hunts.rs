@@ -4,7 +4,7 @@
 //! rule the seeds tried until the first finding, over disjoint ranges of seeds, and their median. The runs are those
 //! of `quorumscope explore --rule-off RULE`.
 
-use quorumscope_core::raft::{Rule, RuleKind};
+use quorumscope_core::protocols::raft::{Rule, RuleKind};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{explore, hunt};
 use quorumscope_lab::scenario::ProtocolName;

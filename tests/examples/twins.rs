@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::twins::{Bounds, enumerate};
 

@@ -9,8 +9,8 @@ use quorumscope_core::record::{Endpoint, Fate, Record, Role, Verdict};
 use quorumscope_core::types::{Mono, RecordId, Time};
 use quorumscope_lab::scenario::ExpectationResult;
 use quorumscope_lab::trace::narrate::{self, Weight};
-use quorumscope_lab::trace::view::{Liveness, MessageView, NodeView, OperationView, View, Violation};
 use quorumscope_lab::trace::{face, file};
+use quorumscope_lab::view::{Liveness, MessageView, NodeView, OperationView, View, Violation};
 use serde::Serialize;
 
 /// The TypeScript declarations of the shapes in this file and of the options that callers pass.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view::Liveness;
+use quorumscope_lab::view::Liveness;
 use web_sys::KeyboardEvent;
 
 use crate::js;

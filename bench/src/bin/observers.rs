@@ -13,7 +13,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
-use quorumscope_core::raft::{
+use quorumscope_core::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply,
 };
 use quorumscope_core::record::Role;

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::thread;
 
-use quorumscope_core::raft::{self, Rule};
+use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::types::Time;
 use quorumscope_lab::explore::{Outcome, explore, hunt, shrink};
 use quorumscope_lab::keys::Scheme;
@@ -16,7 +16,7 @@ use quorumscope_lab::scenario::profile::{Liars, Plan, Profile, SHORTEST_RUN, gen
 use quorumscope_lab::scenario::{
     MAX_NODES, ProtocolName, Scenario, properties_of, property, protocol, read_span, rule, slug, unknown,
 };
-use quorumscope_lab::trace::view::Violation;
+use quorumscope_lab::view::Violation;
 
 use crate::failure::Failure;
 use crate::number::whole;

@@ -205,7 +205,7 @@ proptest! {
             };
             let (client, number, payload) = (ClientId(client), RequestNumber(number), payload.encode());
             let tags = if tagged { session::ranges::<KeyValue>(&payload) } else { Tags::new() };
-            let like = crate::raft::testing::entry(index.0, 1);
+            let like = crate::protocols::raft::testing::entry(index.0, 1);
             let entry = Arc::new(Entry { log_time: Wall(now), client, number, tags, payload, ..like });
             if let SessionAnswer::Opened(name) = whole.apply(index, entry.log_time, client, number, &entry.payload) {
                 opened.insert(client.0, name);

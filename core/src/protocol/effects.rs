@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use super::{Effect, OperatorAnswer, Outcome, ReadHow, ReadRequest};
-use crate::bft::request;
 use crate::edge::Edge;
 use crate::event::Event;
+use crate::replica::request;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::AnyHard;
-use crate::bft::evidence::Conviction;
-use crate::bft::{hotstuff, hybrid, pbft};
+use crate::protocols::{hotstuff, hybrid, pbft};
+use crate::replica::evidence::Conviction;
 use crate::snapshot::{Base, SnapshotMeta};
 use crate::types::{Incarnation, LogIndex, Mono, NodeId, Term};
 

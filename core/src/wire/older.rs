@@ -179,11 +179,12 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Older<A> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bft::{epoch, pbft};
     use crate::event::Event;
     use crate::membership::MembershipChange;
-    use crate::raft;
+    use crate::protocols::pbft;
+    use crate::protocols::raft;
     use crate::record::{AnyHard, Body, Command, Endpoint, NodeState, NodeStatus, Record};
+    use crate::replica::epoch;
     use crate::snapshot::Base;
     use crate::types::{Incarnation, Mono, NodeId, RecordId, Term, Time};
     use crate::wire::{MAX_FRAME_BYTES, Records};

@@ -6,7 +6,7 @@ use super::*;
 use crate::entry::{Class, Entry, EntryKind, Proposal};
 use crate::membership::Membership;
 use crate::protocol::{Outcome, ReadHow, ReadRequest};
-use crate::raft;
+use crate::protocols::raft;
 use crate::record::{AnyHard, Body, DropReason, Endpoint, NodeState, NodeStatus};
 use crate::rng::Rng;
 use crate::snapshot::{Snapshot, SnapshotMeta};

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::Checkpoint;
-use quorumscope_core::bft::epoch::{Epochs, Instance, Link, Message, Seen, Sorted, Word, link};
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::replica::Checkpoint;
+use quorumscope_core::replica::epoch::{Epochs, Instance, Link, Message, Seen, Sorted, Word, link};
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::{Deceive, Means, Trick};

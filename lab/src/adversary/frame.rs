@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::evidence::{Evidence, Signed, Word};
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::protocol::Protocol;
+use quorumscope_core::replica::evidence::{Evidence, Signed, Word};
 use quorumscope_core::types::NodeId;
 
 use super::{Means, pick};

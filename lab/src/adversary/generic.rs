@@ -3,8 +3,8 @@
 //! Messages are left out, delayed, said again, repeated, and spoiled. What is
 //! done to replies is here too: they are the same in all protocols.
 
-use quorumscope_core::bft::Reply;
 use quorumscope_core::crypto::Signer;
+use quorumscope_core::replica::Reply;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Span;
 use serde::Serialize;

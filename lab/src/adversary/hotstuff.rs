@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::evidence::Word;
-use quorumscope_core::bft::hotstuff::{
+use quorumscope_core::crypto::{Domain, Hash256};
+use quorumscope_core::protocols::hotstuff::{
     Block, BlockId, HotStuff, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate,
     Vote, proposal_statement, timeout_statement, vote_statement,
 };
-use quorumscope_core::bft::{Checkpoint, StableCheckpoint};
-use quorumscope_core::crypto::{Domain, Hash256};
+use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{ClientId, NodeId, Term};
 

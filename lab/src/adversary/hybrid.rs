@@ -8,16 +8,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::bft::evidence::Word;
-use quorumscope_core::bft::hybrid::history::Stop;
-use quorumscope_core::bft::hybrid::rounds::{
-    Ack, Append, Committed, Decided, Link, Mark, Message as Round, Prepared, Rounds, Standing, Vote, Wish,
-};
-use quorumscope_core::bft::hybrid::{Hybrid, Message, alarm, root};
-use quorumscope_core::bft::pbft::{self, Pbft, PrePrepare, Subject, Value};
-use quorumscope_core::bft::{Batch, Checkpoint};
 use quorumscope_core::crypto::{Domain, Family, Hash256, Signature};
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hybrid::history::Stop;
+use quorumscope_core::protocols::hybrid::rounds::{
+    Ack, Append, Committed, Decided, Link, Mark, Message as Round, Prepared, Rounds, Standing, Vote, Wish,
+};
+use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
+use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Subject, Value};
+use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::{Batch, Checkpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, Wall};
 

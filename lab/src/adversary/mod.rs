@@ -27,13 +27,13 @@ mod trick;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::bft::Certificate;
 use quorumscope_core::crypto::{Signature, Signer, Statement};
 use quorumscope_core::few;
 use quorumscope_core::protocol::Protocol;
+use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::quorum::Byzantine;
-use quorumscope_core::raft::{self, Raft};
 use quorumscope_core::record::Endpoint;
+use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, NodeId, Span};

@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::evidence::Word;
-use quorumscope_core::bft::pbft::{
+use quorumscope_core::crypto::{Domain, Signature};
+use quorumscope_core::protocols::pbft::{
     Assigned, Committed, Decided, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Subject, Value,
     ViewChange, Vote,
 };
-use quorumscope_core::bft::{Checkpoint, StableCheckpoint};
-use quorumscope_core::crypto::{Domain, Signature};
+use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, NodeId, Sequence, Term};
 

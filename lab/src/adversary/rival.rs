@@ -7,12 +7,12 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::hotstuff::{
+use quorumscope_core::crypto::{Signature, Statement};
+use quorumscope_core::protocols::hotstuff::{
     Block, Message, Proposal, QuorumCertificate, TimeoutCertificate, proposal_statement, timeout_statement,
     vote_statement,
 };
-use quorumscope_core::bft::{Batch, Certificate};
-use quorumscope_core::crypto::{Signature, Statement};
+use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::rules::{Rule, Rules as _};
 use quorumscope_core::types::{NodeId, Term, Wall};
 

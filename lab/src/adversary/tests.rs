@@ -13,7 +13,7 @@ use crate::keys::{Keys, Scheme};
 use crate::scenario::profile::{Liars, Plan as Faults, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
-use crate::trace::view::View;
+use crate::view::View;
 
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
 

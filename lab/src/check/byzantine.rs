@@ -9,13 +9,13 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use quorumscope_core::bft::request::identity;
 use quorumscope_core::crypto::{Hash256, Identity};
 use quorumscope_core::entry::{Entry, EntryKind, Proposal};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::request::identity;
 use quorumscope_core::storage::{DiskImage, Hard};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Term, Time};
 
@@ -24,7 +24,7 @@ use super::execution::{Execution, describe, describe_both};
 use super::oracle::{Finding, position};
 use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_TIME, VALIDITY};
 use super::{Checks, Standing};
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// An entry as an honest node put it into its log first.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::HardState;
+use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::types::Wall;
 
 use super::*;

@@ -2,7 +2,7 @@
 //!
 //! The laboratory knows who lies; the nodes know only what was signed.
 
-use quorumscope_core::bft::evidence::Conviction;
+use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;
 
 /// What is wrong with a conviction that `node` has applied: it is of an honest one.

@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::evidence::Offence;
 use quorumscope_core::crypto::{Claim, Forged, Hash256, Verifier};
+use quorumscope_core::replica::evidence::Offence;
 
 use super::*;
 use crate::check::property::NO_HONEST_CONVICTED;
 use crate::scenario::{Run, Scenario};
 use crate::sim::Simulation;
-use crate::trace::view::View;
+use crate::view::View;
 
 #[test]
 fn a_conviction_of_an_honest_node_is_a_finding_and_that_of_a_liar_is_none() {

@@ -12,7 +12,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, position};
 use super::property::STATE_MACHINE_SAFETY;
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// How often one property is reported in a run: a broken world breaks at every event.
 pub(super) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;

@@ -12,7 +12,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::linearizable::History;
 use super::property::{LIVENESS, SOMEBODY_ASKS};
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// How many of the longest election timeouts a calm Raft cluster may take.
 pub const ELECTION_TIMEOUTS: u64 = 10;

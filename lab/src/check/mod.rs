@@ -42,7 +42,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::storage::{DiskImage, Hard};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// A node after a step.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 
 use super::super::raft::testing::{image, log_of, run};
-use quorumscope_core::raft::HardState;
+use quorumscope_core::protocols::raft::HardState;
 
 use super::*;
 

@@ -20,7 +20,7 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::raft::MAX_LOG_TIME_JUMP;
+use quorumscope_core::protocols::raft::MAX_LOG_TIME_JUMP;
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::{DiskImage, Hard};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
@@ -33,7 +33,7 @@ use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
 use super::{Checks, Standing};
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// An entry as some log held it first.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use quorumscope_core::entry::{Class, EntryKind, Tags};
 use quorumscope_core::types::{ClientId, RequestNumber, Wall};
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::HardState;
+use quorumscope_core::protocols::raft::HardState;
 
 use super::super::execution::MAX_FINDINGS_PER_PROPERTY;
 use super::super::property::STATE_MACHINE_SAFETY;

@@ -4,7 +4,7 @@
 //! them is explored to the last state; what lies beyond is not, and nothing is
 //! said of it.
 
-use quorumscope_core::raft::{Config, Rule, RuleKind, Switches};
+use quorumscope_core::protocols::raft::{Config, Rule, RuleKind, Switches};
 use quorumscope_core::types::NodeId;
 
 /// The edges of a small world.

@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use quorumscope_core::entry::{Class, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
-use quorumscope_core::raft::{Config, HardState, Message, Raft, Switches};
+use quorumscope_core::protocols::raft::{Config, HardState, Message, Raft, Switches};
 use quorumscope_core::record::{NodeStatus, Role};
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{ClientId, Incarnation, LogIndex, Mono, NodeId, Now, RequestNumber, Term, Wall};

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Protocol as _;
-use quorumscope_core::raft::{AppendOutcome, Message};
+use quorumscope_core::protocols::raft::{AppendOutcome, Message};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
 

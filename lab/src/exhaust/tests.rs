@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::protocol::Protocol as _;
-use quorumscope_core::raft::{Message, Rule};
+use quorumscope_core::protocols::raft::{Message, Rule};
 use quorumscope_core::record::Role;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::NodeId;

@@ -7,7 +7,7 @@
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::{Rule, Snapshots};
+use quorumscope_core::protocols::raft::{Rule, Snapshots};
 use quorumscope_core::types::Span;
 
 use super::hunt_liars;
@@ -380,7 +380,7 @@ pub fn plan_for(rules: &[Rule]) -> Plan {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::raft::RuleKind;
+    use quorumscope_core::protocols::raft::RuleKind;
 
     use super::*;
     use crate::check::property;

@@ -12,7 +12,7 @@ use crate::check::linearizable::{self, Verdict};
 use crate::check::property;
 use crate::scenario::{LINEARIZABILITY_BUDGET, ProtocolName, Run, Scenario, ScenarioError};
 use crate::sim::{Coverage, Standing};
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// What a run came to.
 #[derive(Clone, Debug)]
@@ -134,7 +134,7 @@ const UNPLAYABLE: &str = "steps can be carried out";
 mod tests {
     use super::*;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
-    use quorumscope_core::raft::Rule;
+    use quorumscope_core::protocols::raft::Rule;
 
     fn outcome(profile: Profile, seed: u64, off: &[Rule]) -> Outcome {
         of(ProtocolName::Raft, 5, profile, seed, off)

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
     use crate::scenario::ProtocolName;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
-    use quorumscope_core::raft::Rule;
+    use quorumscope_core::protocols::raft::Rule;
 
     #[test]
     fn a_shrunken_scenario_is_shorter_and_breaks_the_same_property() {

@@ -4,21 +4,22 @@
 //! name nodes and messages. The way back, from a command by hand to an action,
 //! stands here too, so that what was done by hand can be written down.
 
-use quorumscope_core::bft::{epoch, hotstuff, hybrid, pbft};
 use quorumscope_core::entry::Class;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::Message;
+use quorumscope_core::protocols::raft::Message;
+use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::record::{AnyMessage, Command, Endpoint};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
 use super::document::{Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, Selector, Targets, Which};
 use super::select::{Bindings, nodes, resolve};
 use crate::adversary::Trick;
 use crate::sim::{Passing, Simulation};
-use crate::trace::view::{Content, MessageView};
+use crate::view::{Content, MessageView};
 
 /// A pattern with its ends resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,8 +19,8 @@ use crate::check::linearizable::{self, Verdict};
 use crate::check::liveness::Calm;
 use crate::check::property::{LINEARIZABILITY, LIVENESS, SOMEBODY_ASKS};
 use crate::sim::{NodeFace, Simulation};
-use crate::trace::view::{OperationView, Violation};
 use crate::trace::words;
+use crate::view::{OperationView, Violation};
 
 /// How many steps the search for an order of the clients' operations may take: far more than honest runs need, and less
 /// than a second.

@@ -235,7 +235,7 @@ mod tests {
     use crate::explore::explore;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
     use crate::scenario::{Run, is_kind};
-    use crate::trace::view::Content;
+    use crate::view::Content;
 
     /// What rises in a run is counted there, so no counter is missing from a protocol that has it.
     #[test]

@@ -45,10 +45,10 @@ mod tests;
 mod units;
 mod wait;
 
-use quorumscope_core::bft::hybrid::{self, threat};
-use quorumscope_core::bft::{hotstuff, pbft};
 use quorumscope_core::few;
-use quorumscope_core::raft::{self, Switches};
+use quorumscope_core::protocols::hybrid::{self, threat};
+use quorumscope_core::protocols::raft::{self, Switches};
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time};
 
 pub use act::is_kind;

@@ -1,7 +1,7 @@
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
 use crate::scenario::{Run, Scenario};
-use crate::trace::view::View;
+use crate::view::View;
 
 fn scenario(rest: &str) -> Result<Scenario, String> {
     let text = format!("protocol = \"raft\"\nnodes = 5\nuntil = \"2s\"\n{rest}");

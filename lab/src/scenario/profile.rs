@@ -3,11 +3,12 @@
 //! A plan says how many faults of each kind; the seed decides where and when,
 //! which is `draw`'s concern.
 
-use quorumscope_core::bft::hybrid::threat;
-use quorumscope_core::bft::{Tolerance, hotstuff, pbft};
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::{self, Rule, Snapshots};
+use quorumscope_core::protocols::hybrid::threat;
+use quorumscope_core::protocols::raft::{self, Rule, Snapshots};
+use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::replica::Tolerance;
 use quorumscope_core::types::{Span, Time};
 
 use super::document::{ProtocolName, RaftSettings};

@@ -5,13 +5,13 @@
 //! moment) is resolved when the step runs. Steps are read in `read_step`,
 //! expectations in `read_expect`, the protocol's settings in `settings`.
 
-use quorumscope_core::bft::hybrid::threat;
-use quorumscope_core::bft::{hotstuff, pbft};
 use quorumscope_core::entry::Class;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::hybrid::threat;
+use quorumscope_core::protocols::raft::Rule;
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 use toml::de::{DeTable, DeValue};
 

@@ -11,7 +11,7 @@ use quorumscope_core::types::NodeId;
 
 use super::document::Selector;
 use crate::sim::{NodeFace, Simulation};
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 /// What bound names stand for.
 pub(super) type Bindings = LiteMap<String, Vec<Endpoint>>;

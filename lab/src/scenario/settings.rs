@@ -4,7 +4,7 @@
 //! `[protocol-config]`, or under `[node.n2]` for one node. The profiles
 //! themselves are the protocol's own.
 
-use quorumscope_core::raft::{self, AllOn, Rules, Snapshots};
+use quorumscope_core::protocols::raft::{self, AllOn, Rules, Snapshots};
 use quorumscope_core::types::NodeId;
 
 use super::document::RaftSettings;

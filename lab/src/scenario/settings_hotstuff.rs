@@ -3,7 +3,7 @@
 //! The protocol's defaults, and over them what the document says under
 //! `[protocol-config]`. Voters are the document's own.
 
-use quorumscope_core::bft::hotstuff::Settings;
+use quorumscope_core::protocols::hotstuff::Settings;
 use quorumscope_core::types::Span;
 
 use super::error::ScenarioError;

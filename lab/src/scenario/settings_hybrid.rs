@@ -3,8 +3,8 @@
 //! Those of PBFT, which mean the same in both of its phases, how long a replica
 //! remembers what it felt threatened by, and how long it is calm before it goes back.
 
-use quorumscope_core::bft::hybrid::threat;
-use quorumscope_core::bft::pbft;
+use quorumscope_core::protocols::hybrid::threat;
+use quorumscope_core::protocols::pbft;
 use quorumscope_core::types::Span;
 
 use super::error::ScenarioError;

@@ -4,7 +4,7 @@
 //! `[protocol-config]`. Voters are the document's own; cluster, configuration
 //! and instance are those of a run's one cluster.
 
-use quorumscope_core::bft::pbft::Settings;
+use quorumscope_core::protocols::pbft::Settings;
 use quorumscope_core::types::{NodeId, Span};
 
 use super::error::ScenarioError;

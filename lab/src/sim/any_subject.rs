@@ -10,11 +10,6 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use quorumscope_core::bft::Bundle;
-use quorumscope_core::bft::epoch::Epochs;
-use quorumscope_core::bft::hotstuff::HotStuff;
-use quorumscope_core::bft::hybrid::Hybrid;
-use quorumscope_core::bft::pbft::Pbft;
 use quorumscope_core::crypto::Claim;
 use quorumscope_core::entry::{Entry, Proposal};
 use quorumscope_core::log::Log;
@@ -22,8 +17,13 @@ use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
-use quorumscope_core::raft::{self, Raft};
+use quorumscope_core::protocols::hotstuff::HotStuff;
+use quorumscope_core::protocols::hybrid::Hybrid;
+use quorumscope_core::protocols::pbft::Pbft;
+use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::record::{AnyHard, AnyMessage, NodeStatus, Role};
+use quorumscope_core::replica::Bundle;
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
@@ -35,7 +35,7 @@ use super::subject::{Asks, Subject};
 use crate::adversary::{Deceive, Means, Memory, Trick};
 use crate::check::early::{Committed, Name};
 use crate::check::{ByzantineChecks, Checks, RaftChecks, Standing};
-use crate::trace::view::Violation;
+use crate::view::Violation;
 
 /// A protocol that is one of the list.
 trait Listed: Subject<Checks: Into<AnyChecks>> {

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use quorumscope_core::bft::Replies;
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Answer;
@@ -20,12 +19,13 @@ use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::membership::MAX_MEMBERS;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::record::Verdict;
+use quorumscope_core::replica::Replies;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber};
 
 use super::setup::ClientSetup;
-use crate::trace::view::{ClientView, Heard, OperationView};
 use crate::trace::words::face::REFUSED_BEGINS;
+use crate::view::{ClientView, Heard, OperationView};
 
 /// How many operations of a client stay visible.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;

@@ -3,16 +3,17 @@
 //! Counters that need a look inside. Counting changes nothing; what counters
 //! there are stands in `coverage`.
 
-use quorumscope_core::bft::hybrid::{self, rounds, threat};
-use quorumscope_core::bft::{epoch, evidence, hotstuff, pbft};
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::event::{Event, SnapshotReason};
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::session::SessionAnswer;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::{AppendEntries, Config, Log, Message, Switches};
+use quorumscope_core::protocols::hybrid::{self, rounds, threat};
+use quorumscope_core::protocols::raft::{AppendEntries, Config, Log, Message, Switches};
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::{epoch, evidence};
 
 use super::coverage::Coverage;
 use super::subject::Subject;

@@ -5,11 +5,11 @@
 //! replies count only from those in it, and those that came before it changed
 //! count no more: f+1 voters of *one* epoch have an honest one among them.
 
-use quorumscope_core::bft::epoch::{Nonsense, Request};
-use quorumscope_core::bft::request::OPERATOR;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::replica::epoch::{Nonsense, Request};
+use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
 use super::subject::Subject;

@@ -20,7 +20,7 @@ use super::network::Parcel;
 use super::queue::Event;
 use super::subject::Subject;
 use super::world::{Making, Waiting, World, number};
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 /// How long a node takes to make a snapshot beside its work.
 const SNAPSHOT_TIME: Span = Span::from_millis(10);

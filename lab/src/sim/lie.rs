@@ -7,9 +7,9 @@
 
 use std::hash::Hash;
 
-use quorumscope_core::bft::Reply;
 use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::replica::Reply;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
 

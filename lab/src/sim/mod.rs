@@ -38,18 +38,19 @@ mod world;
 
 use std::sync::Arc;
 
-#[cfg(not(feature = "one-world"))]
-use quorumscope_core::bft::{epoch::Epochs, hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
-use quorumscope_core::bft::{hotstuff, hybrid, pbft};
 use quorumscope_core::entry::Entry;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft;
+use quorumscope_core::protocols::raft;
 #[cfg(not(feature = "one-world"))]
-use quorumscope_core::raft::Raft;
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
+#[cfg(not(feature = "one-world"))]
+use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::record::{Command, NodeStatus, Record};
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time};
 
@@ -77,7 +78,7 @@ use world::World;
 
 use crate::check::Checks as _;
 use crate::check::linearizable::History;
-use crate::trace::view::{Liveness, OperationView, View, Violation};
+use crate::view::{Liveness, OperationView, View, Violation};
 
 /// One run. Cloning it forks it; what did not change is shared.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ use super::queue::Event;
 use super::recorder::Stamp;
 use super::subject::{Asks, Subject};
 use super::world::{World, number};
-use crate::trace::view::OperationView;
+use crate::view::OperationView;
 
 impl<P: Subject> World<P> {
     /// A client's first request, and its next one once its session is gone: without a session nothing is executed.

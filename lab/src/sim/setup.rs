@@ -1,10 +1,10 @@
 //! What does a run start from?
 
-use quorumscope_core::bft::{hotstuff, hybrid, pbft};
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term};
 

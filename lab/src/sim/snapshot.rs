@@ -11,7 +11,7 @@ use super::disk::lowest_changed;
 use super::network::{Flight, Parcel};
 use super::subject::Subject;
 use super::world::{Node, World};
-use crate::trace::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
+use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
 
 impl<P: Subject> World<P> {
     /// The view of this instant.

@@ -9,7 +9,7 @@ use quorumscope_core::types::Span;
 
 use super::subject::Subject;
 use super::world::World;
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 /// The faults that stand at one moment of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

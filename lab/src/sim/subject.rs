@@ -3,17 +3,17 @@
 //! Everything else in `sim` is generic over this trait, and instantiated here,
 //! so that the optimization level chosen for this crate applies.
 
-use quorumscope_core::bft::epoch::{Epochs, Instance as _, Seen};
-use quorumscope_core::bft::hotstuff::{self, HotStuff};
-use quorumscope_core::bft::hybrid::{self, Hybrid, rounds};
-use quorumscope_core::bft::pbft::{self, Pbft};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hotstuff::{self, HotStuff};
+use quorumscope_core::protocols::hybrid::{self, Hybrid, rounds};
+use quorumscope_core::protocols::pbft::{self, Pbft};
+use quorumscope_core::protocols::raft::{self, HardState, Message, Raft};
 use quorumscope_core::quorum::Byzantine;
-use quorumscope_core::raft::{self, HardState, Message, Raft};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::epoch::{Epochs, Instance as _, Seen};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 

@@ -4,7 +4,7 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::{Config, Snapshots, Switches};
+use quorumscope_core::protocols::raft::{Config, Snapshots, Switches};
 use quorumscope_core::record::{Body, Command, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};

@@ -15,7 +15,7 @@ use super::recorder::Stamp;
 use super::snapshot::content_of;
 use super::subject::Subject;
 use super::world::World;
-use crate::trace::view::{Content, Liveness};
+use crate::view::{Content, Liveness};
 
 /// A message that was sent, or that arrived.
 #[derive(Clone, Debug)]

@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::bft::epoch::Request;
-use quorumscope_core::bft::request::OPERATOR;
-use quorumscope_core::bft::{Bundle, Reply, Signers};
 use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::replica::epoch::Request;
+use quorumscope_core::replica::request::OPERATOR;
+use quorumscope_core::replica::{Bundle, Reply, Signers};
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
 use super::client::{read_result, see_heard};
@@ -23,7 +23,7 @@ use super::setup::Setup;
 use super::subject::{Asks, Subject};
 use super::world::World;
 use crate::keys::{Keys, Scheme};
-use crate::trace::view::Heard;
+use crate::view::Heard;
 
 /// How many verified signatures a node remembers.
 const REMEMBERED: usize = 1_024;

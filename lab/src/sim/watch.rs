@@ -19,7 +19,7 @@ use super::world::{Node, World};
 use crate::check::early::{Judged, Name};
 use crate::check::property::NO_HONEST_CONVICTED;
 use crate::check::{Checks as _, Standing, conviction_of_the_honest};
-use crate::trace::view::{ConvictedView, Liveness, Violation};
+use crate::view::{ConvictedView, Liveness, Violation};
 
 /// How many violations a run keeps: more of them say nothing new.
 pub(crate) const MAX_VIOLATIONS: usize = 256;

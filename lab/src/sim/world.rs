@@ -37,7 +37,7 @@ use super::trust::Trust;
 use crate::adversary::Liar;
 use crate::check::early::EarlyAnswers;
 use crate::check::linearizable::History;
-use crate::trace::view::{ConvictedView, Liveness, Violation};
+use crate::view::{ConvictedView, Liveness, Violation};
 
 /// The one cluster of a world.
 pub(crate) const CLUSTER: u64 = 1;

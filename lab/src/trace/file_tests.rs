@@ -7,7 +7,7 @@ use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
 use quorumscope_core::event::{Event, Refusal};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Outcome, ReadHow};
-use quorumscope_core::raft::{
+use quorumscope_core::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, HardState, InstallOutcome, InstallSnapshot, InstallSnapshotReply,
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
 };

@@ -4,8 +4,8 @@
 //! record about something unknown changes nothing, and nothing grows without a
 //! bound. Read `timeline` next.
 
-use quorumscope_core::bft::epoch;
 use quorumscope_core::few;
+use quorumscope_core::replica::epoch;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
@@ -16,11 +16,11 @@ use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, change_log};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Ticket, Time};
 
-use super::view::{
+use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, lowest_changed, see_asked, see_heard};
+use crate::view::{
     ClockView, Content, ConvictedView, Heard, Liveness, MessageView, NodeView, OperationView, View, Violation,
     WaitingMessage,
 };
-use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, lowest_changed, see_asked, see_heard};
 
 /// How many nodes, clients and messages a view takes in: a stream that names more of them is not ours.
 const MAX_NAMED: usize = 65_536;

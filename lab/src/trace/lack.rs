@@ -9,8 +9,8 @@ use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Span};
 
-use super::view::{Liveness, NodeView, View};
 use super::words::{fill, lack as words, list};
+use crate::view::{Liveness, NodeView, View};
 
 /// A disk that has made nothing durable for so long, while writes wait, is said to hang.
 const HANGS_AFTER: Span = Span::from_secs(1);

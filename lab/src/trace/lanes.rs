@@ -11,7 +11,7 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 
 use super::face::{self, MessageFace};
 use super::timeline::Timeline;
-use super::view::{Liveness, NodeView, View};
+use crate::view::{Liveness, NodeView, View};
 
 mod phases;
 #[cfg(test)]

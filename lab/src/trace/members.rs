@@ -11,11 +11,11 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::face::{self, RoleFace};
-use super::view::{Liveness, NodeView, View};
 use super::words::face as words;
 use super::words::hybrid::CHANGE_WAITS;
 use crate::check::property;
 use crate::scenario::ProtocolName;
+use crate::view::{Liveness, NodeView, View};
 
 /// What a node is to a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -16,7 +16,6 @@ pub mod timeline;
 mod timeline_tests;
 #[cfg(test)]
 mod told_tests;
-pub mod view;
 pub mod voters;
 pub mod why;
 pub mod words;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::raft::{Config, Switches};
+use quorumscope_core::protocols::raft::{Config, Switches};
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
 

@@ -13,7 +13,7 @@ use quorumscope_core::machine::any::{AnyCommand, AnyMachine};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use super::view::View;
+use crate::view::View;
 
 /// A longer history is not applied again for a look: it would take longer than a frame may.
 const LONGEST: LogIndex = LogIndex(5_000);
@@ -54,7 +54,7 @@ pub fn state_of(
 mod tests {
     use super::*;
     use crate::scenario::{Run, Scenario};
-    use crate::trace::view::View;
+    use crate::view::View;
     use quorumscope_core::record::Body;
     use quorumscope_core::types::Time;
 

@@ -11,12 +11,13 @@
 use litemap::LiteMap;
 use std::collections::VecDeque;
 
-use quorumscope_core::bft::{epoch, hybrid};
 use quorumscope_core::event::Event;
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{Body, Record, Role};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
-use super::view::{Liveness, View};
+use crate::view::{Liveness, View};
 
 /// How many records are held. A record takes about 200 bytes, with its message some more.
 pub const MAX_RECORDS: usize = 1_000_000;
@@ -222,7 +223,7 @@ impl Timeline {
             return None;
         }
         for band in self.terms.iter_mut().filter(|band| band.to.is_none()) {
-            let leads = |leader: &super::view::NodeView| leader.status.term == band.term && self.end.leads(leader);
+            let leads = |leader: &crate::view::NodeView| leader.status.term == band.term && self.end.leads(leader);
             if !self.end.nodes.get(&band.leader).is_some_and(leads) {
                 band.to = Some(record.at);
             }
@@ -356,7 +357,7 @@ impl Timeline {
 
 /// About how many parts the clone of a view copies.
 fn parts(view: &View) -> usize {
-    let node = |node: &super::view::NodeView| node.log.len() + node.stored.len() + node.writing.len();
+    let node = |node: &crate::view::NodeView| node.log.len() + node.stored.len() + node.writing.len();
     let nodes: usize = view.nodes.values().map(node).sum();
     let operations: usize = view.clients.values().map(|client| client.operations.len() * 4).sum();
     nodes + operations + view.messages.len() * 4 + view.decided.len()

@@ -1,12 +1,12 @@
 //! Claims about moving in time.
 
-use quorumscope_core::raft::{Config, Switches};
+use quorumscope_core::protocols::raft::{Config, Switches};
 use quorumscope_core::record::{Body, Command};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 use super::timeline::{MarkKind, Timeline};
-use super::view::View;
 use crate::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup, Simulation, Workload};
+use crate::view::View;
 
 fn run() -> Simulation {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();

@@ -5,9 +5,9 @@ use quorumscope_core::types::{ClientId, NodeId};
 
 use super::face::{self, Sign};
 use super::narrate;
-use super::view::{OperationView, View};
 use super::words::face::NOT_PROVEN;
 use crate::scenario::{Run, Scenario};
+use crate::view::{OperationView, View};
 
 /// The first in turn answers its clients falsely, every second time.
 fn lied_to(protocol: &str, seed: u64) -> Run {

@@ -4,13 +4,13 @@
 //! they bear, and the moment from which more lie than that. Only the records
 //! that say so are folded. Read `members` for one instant.
 
-use quorumscope_core::bft::epoch;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Record};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::Time;
 
-use super::view::View;
 use super::{face, narrate};
+use crate::view::View;
 
 /// Something that changed for the voters.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,10 +19,10 @@
 mod tests;
 mod world;
 
-use quorumscope_core::bft::epoch::Epochs;
-use quorumscope_core::bft::hotstuff::{self, HotStuff};
-use quorumscope_core::bft::pbft::{self, Pbft};
+use quorumscope_core::protocols::hotstuff::{self, HotStuff};
+use quorumscope_core::protocols::pbft::{self, Pbft};
 use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::{NodeId, Span, Term};

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::bft::Bundle;
 use quorumscope_core::crypto::Identity;
 use quorumscope_core::entry::{Class, Entry, Proposal, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Input;
+use quorumscope_core::replica::Bundle;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
 

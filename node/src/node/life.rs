@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorumscope_core::raft::{HardState, Raft};
+use quorumscope_core::protocols::raft::{HardState, Raft};
 use quorumscope_core::record::{AnyMessage, DropReason, Record, Role};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::Ticket;

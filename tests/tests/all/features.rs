@@ -10,7 +10,7 @@ use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::{self, Rule};
+use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_lab::scenario::{

@@ -10,7 +10,7 @@ use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::scenario::profile::Profile;
 use quorumscope_lab::sim::Coverage;
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 
 use crate::heavy::{SWEEPS, Sweep};
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use quorumscope_core::types::LogIndex;
 use quorumscope_lab::scenario::{Action, NodeVerb, Run, Scenario};
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 
 fn scenario() -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/snapshot.toml");

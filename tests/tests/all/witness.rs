@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorumscope_core::raft::{Rule, RuleKind};
+use quorumscope_core::protocols::raft::{Rule, RuleKind};
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, LINEARIZABILITY_BUDGET, ProtocolName, Run, Scenario};

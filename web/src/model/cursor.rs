@@ -11,8 +11,8 @@ use quorumscope_core::record::{Began, Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
-use quorumscope_lab::trace::view::View;
 use quorumscope_lab::trace::why::committed::{Support, support};
+use quorumscope_lab::view::View;
 
 use super::insight::{self, Insight, Line, Written};
 use super::selection::Selection;

@@ -3,13 +3,13 @@
 //! One line under the stage, chosen by what is seen at the cursor: it follows
 //! the reader through a first visit and stays of use after it.
 
-use quorumscope_core::bft::hybrid;
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use crate::scene::ring;
 use crate::source::Offers;
@@ -178,12 +178,8 @@ mod tests {
     #[test]
     fn a_property_that_broke_this_very_moment_is_not_jumped_back_to() {
         let at = quorumscope_core::types::Time(7);
-        let violation = quorumscope_lab::trace::view::Violation {
-            at,
-            node: None,
-            property: "Durability".into(),
-            detail: String::new(),
-        };
+        let violation =
+            quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
         let mut view = View { at, violations: vec![violation], ..View::default() };
         let here = next(&view, false, Offers::SIMULATION);
         assert!(here.contains("Durability") && !here.contains("Jump back"), "{here}");
@@ -198,7 +194,7 @@ mod tests {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         }
         let client = view.clients.entry(quorumscope_core::types::ClientId(1)).or_default();
-        client.operations.push(quorumscope_lab::trace::view::OperationView {
+        client.operations.push(quorumscope_lab::view::OperationView {
             number: quorumscope_core::types::RequestNumber(1),
             operation: "set x = 1".into(),
             asked: quorumscope_core::types::Time(0),

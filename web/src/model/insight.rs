@@ -14,10 +14,10 @@ use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
-use quorumscope_lab::trace::view::View;
 use quorumscope_lab::trace::why::committed::{Support, support};
 use quorumscope_lab::trace::why::rounds::{Rounds, rounds};
 use quorumscope_lab::trace::why::{self, Explanation, Link, leader, question};
+use quorumscope_lab::view::View;
 
 use super::selection::Selection;
 use crate::words::insight as words;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::raft::HardState;
+use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
 use quorumscope_core::snapshot::Base;
 use quorumscope_core::types::{Incarnation, NodeId, Term};

@@ -8,7 +8,7 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{Mono, RecordId};
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::trace::view::Liveness;
+use quorumscope_lab::view::Liveness;
 
 use super::playing::BEFORE_MS;
 use super::*;

@@ -7,7 +7,7 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face::{self, Block, Board, Column, Grid, Group, Mark, Reached, Tree};
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::glossary::explained;

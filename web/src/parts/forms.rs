@@ -11,7 +11,7 @@ use quorumscope_core::record::{Command, Fate, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, Span};
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::face::{self, Sign};
-use quorumscope_lab::trace::view::{OperationView, View, Violation};
+use quorumscope_lab::view::{OperationView, View, Violation};
 use yew::prelude::*;
 
 use crate::js;

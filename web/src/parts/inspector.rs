@@ -12,7 +12,7 @@ use quorumscope_core::record::{Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId};
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Changing;
-use quorumscope_lab::trace::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
 use super::glossary::{explained, hinted};

@@ -9,7 +9,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face::{self, Subjects};
 use quorumscope_lab::trace::lanes::{Flight, Lanes, Round, Stretch};
-use quorumscope_lab::trace::view::{Liveness, View};
+use quorumscope_lab::view::{Liveness, View};
 use yew::prelude::*;
 
 use super::icons::{Icon, glyph};

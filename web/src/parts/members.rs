@@ -11,7 +11,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::{Changing, Part};
-use quorumscope_lab::trace::view::{Liveness, View};
+use quorumscope_lab::view::{Liveness, View};
 use yew::prelude::*;
 
 use crate::js;
@@ -225,7 +225,7 @@ mod tests {
     fn a_change_that_leaves_nobody_a_vote_is_known_before_it_is_asked_for() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
-            view.nodes.insert(NodeId(id), quorumscope_lab::trace::view::NodeView::default());
+            view.nodes.insert(NodeId(id), quorumscope_lab::view::NodeView::default());
         }
         let mut wanted = LiteMap::new();
         assert!(!leaves_nobody(&view, &wanted), "nothing is asked for");

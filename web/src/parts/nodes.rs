@@ -6,7 +6,7 @@
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::trace::face::{self, Ring};
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::Liveness;
+use quorumscope_lab::view::Liveness;
 use yew::prelude::*;
 
 use super::glossary;

@@ -4,7 +4,7 @@ use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
 use crate::js;

@@ -5,7 +5,7 @@
 //! wants more writes a scenario file.
 
 use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::raft::Profile;
+use quorumscope_core::protocols::raft::Profile;
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 

@@ -11,7 +11,7 @@ use quorumscope_core::few;
 use quorumscope_core::record::{Command, DropReason};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::face::{self, Subjects};
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::glossary::explained;

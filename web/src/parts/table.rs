@@ -8,7 +8,7 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_core::types::LogIndex;
 use quorumscope_lab::trace::face::{self, EntryClass};
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::glossary::{explained, hinted};

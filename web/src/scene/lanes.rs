@@ -7,7 +7,7 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round};
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 
 use super::geometry::Point;
 use super::layout::Size;
@@ -175,7 +175,7 @@ mod tests {
     use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
     use quorumscope_lab::trace::face;
     use quorumscope_lab::trace::lanes::Phase;
-    use quorumscope_lab::trace::view::{Content, NodeView};
+    use quorumscope_lab::view::{Content, NodeView};
 
     use super::*;
 

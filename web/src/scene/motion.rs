@@ -7,7 +7,7 @@
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::trace::view::{ClockView, Liveness, MessageView, View};
+use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
 use super::geometry::{Lane, Point, arc};
 use super::layout::Layout;
@@ -97,7 +97,7 @@ pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
 
 /// Microseconds of a node's own clock until its timer ends, and the whole length of the timer.
 #[must_use]
-pub fn timer_left(node: &quorumscope_lab::trace::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
+pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
     let timer = node.status.timer?;
     let whole = timer.deadline.0 as f64 - timer.armed.0 as f64;
     let left = timer.deadline.0 as f64 - clock_at(&node.clock, time);
@@ -173,7 +173,7 @@ pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
 mod tests {
     use quorumscope_core::record::{Timer, TimerKind};
     use quorumscope_core::types::{ClientId, Mono, Time};
-    use quorumscope_lab::trace::view::{Content, NodeView};
+    use quorumscope_lab::view::{Content, NodeView};
 
     use super::*;
     use crate::scene::layout::Size;

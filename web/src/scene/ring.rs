@@ -13,7 +13,7 @@ use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::trace::face::{self, Conflict, MessageKind, RoleFace, Sign, ThreatFace};
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::{Content, Liveness, NodeView, View};
+use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point, hull};
 use super::layout::Layout;
@@ -264,10 +264,10 @@ pub fn hulls(view: &View, layout: &Layout) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::raft::{Message, RequestVoteReply};
+    use quorumscope_core::protocols::raft::{Message, RequestVoteReply};
     use quorumscope_core::record::AnyMessage;
     use quorumscope_core::types::{RecordId, Time};
-    use quorumscope_lab::trace::view::MessageView;
+    use quorumscope_lab::view::MessageView;
 
     use super::*;
     use crate::scene::layout::Size;

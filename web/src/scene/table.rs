@@ -11,7 +11,7 @@ use quorumscope_core::few;
 use quorumscope_core::record::Transfer;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_lab::trace::members::Part;
-use quorumscope_lab::trace::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::ring::{broken, hue};
 

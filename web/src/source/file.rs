@@ -8,7 +8,7 @@
 use js_sys::Uint8Array;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 use wasm_bindgen::prelude::*;
 
 use crate::words::notice;

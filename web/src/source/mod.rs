@@ -7,7 +7,7 @@
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::Time;
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
 pub mod file;

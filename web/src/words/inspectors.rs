@@ -282,7 +282,7 @@ pub mod insight {
     use quorumscope_core::types::{LogIndex, NodeId};
     use quorumscope_lab::trace::face::{self, Ring};
     use quorumscope_lab::trace::members::Part;
-    use quorumscope_lab::trace::view::View;
+    use quorumscope_lab::view::View;
 
     /// A record.
     pub const HAPPENED: &str = "What happened?";

@@ -6,7 +6,7 @@ pub mod stage {
 
     use quorumscope_core::types::{LogIndex, NodeId, Term};
     use quorumscope_lab::trace::face;
-    use quorumscope_lab::trace::view::View;
+    use quorumscope_lab::view::View;
 
     /// The legend.
     pub const LEGEND: &str = "What the shapes mean";

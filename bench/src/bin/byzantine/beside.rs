@@ -5,8 +5,9 @@
 //! tags in the place of signatures what is left is messages, hashes and
 //! bookkeeping. Samples take turns, so that a slow minute is slow for all.
 
-use quorumscope_core::bft::{epoch::Epochs, hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
-use quorumscope_core::raft::{AllOn, Raft};
+use quorumscope_core::protocols::raft::{AllOn, Raft};
+use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
 
 use crate::cluster::{Cluster, Setup, Subject};

@@ -10,8 +10,8 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::bft::Signers;
 use quorumscope_core::crypto::{BATCH_FROM, Claim, Forged, Identity, Signature, Signer, Statement, Verifier};
+use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};
 use rustix::time::{ClockId, clock_gettime};

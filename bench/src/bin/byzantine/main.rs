@@ -26,7 +26,8 @@ use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use cluster::{Cluster, Setup, Subject};
 use count::{KINDS, Totals, computed};
-use quorumscope_core::bft::{epoch::Epochs, hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
+use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
+use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
 
 #[derive(Parser)]

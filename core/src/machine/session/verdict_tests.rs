@@ -1,13 +1,13 @@
 //! What does a decided piece of evidence change, and what changes nothing?
 
 use super::*;
-use crate::bft::evidence::{Offence, Signed, Word};
-use crate::bft::pbft::Subject;
-use crate::bft::request::client_of;
-use crate::bft::testing::TestSigner;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::machine::cluster::{Cluster, Command, SLASHED};
 use crate::machine::kv::KeyValue;
+use crate::protocols::pbft::Subject;
+use crate::replica::evidence::{Offence, Signed, Word};
+use crate::replica::request::client_of;
+use crate::replica::testing::TestSigner;
 use crate::types::{NodeId, Sequence, Term};
 
 /// Two commits of one node at one place, of values that these bytes stand for.

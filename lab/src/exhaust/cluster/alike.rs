@@ -5,7 +5,7 @@
 //! stand at the functions; `tests` holds both against what such worlds do.
 
 use quorumscope_core::few;
-use quorumscope_core::raft::{AppendOutcome, Message};
+use quorumscope_core::protocols::raft::{AppendOutcome, Message};
 
 use super::{Kept, Model};
 use crate::exhaust::hash::Hash128;

@@ -22,7 +22,7 @@ mod step;
 use std::sync::Arc;
 
 use quorumscope_core::protocol::Protocol as _;
-use quorumscope_core::raft::{Config, Message, Rule, Switches};
+use quorumscope_core::protocols::raft::{Config, Message, Rule, Switches};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
 

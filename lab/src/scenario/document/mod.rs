@@ -10,9 +10,9 @@
 mod action;
 mod expect;
 
-use quorumscope_core::bft::hybrid::threat;
-use quorumscope_core::bft::{hotstuff, pbft};
-use quorumscope_core::raft::{self, Rule, Snapshots};
+use quorumscope_core::protocols::hybrid::threat;
+use quorumscope_core::protocols::raft::{self, Rule, Snapshots};
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 pub use action::{Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, READS, Which, read_name};

@@ -5,7 +5,7 @@
 //! whether a plan asks for them or not.
 
 use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::raft::Snapshots;
+use quorumscope_core::protocols::raft::Snapshots;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Span;
 

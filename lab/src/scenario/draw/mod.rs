@@ -16,8 +16,8 @@ use quorumscope_core::few;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::quorum::faulty;
-use quorumscope_core::raft::Rule;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 

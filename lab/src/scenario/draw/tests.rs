@@ -4,7 +4,7 @@ use super::*;
 use crate::scenario::Run;
 use crate::scenario::document::RaftSettings;
 use crate::scenario::profile::{Profile, SHORTEST_RUN};
-use quorumscope_core::raft;
+use quorumscope_core::protocols::raft;
 
 fn heavy(seed: u64) -> Scenario {
     generate(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[])

@@ -4,7 +4,6 @@
 //! transfers and snapshots go to a node itself, which may say no. What nodes
 //! suffer is in `node`.
 
-use quorumscope_core::bft::epoch::Nonsense;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::AnyCommand;
@@ -12,6 +11,7 @@ use quorumscope_core::machine::range_of;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{Input, ReadHow};
 use quorumscope_core::record::{Body, Command, Endpoint};
+use quorumscope_core::replica::epoch::Nonsense;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
@@ -19,8 +19,8 @@ use crate::sim::client::Wish;
 use crate::sim::epochs::is_of_voters;
 use crate::sim::subject::Subject;
 use crate::sim::world::World;
-use crate::trace::view::Liveness;
 use crate::trace::words;
+use crate::view::Liveness;
 
 /// What a client is to ask.
 #[derive(Clone, Copy, Debug, Default)]

@@ -18,7 +18,7 @@ use crate::adversary::{Liar, Plan, Trick, is_idle, misses};
 use crate::scenario::{ProtocolName, unknown};
 use crate::sim::subject::Subject;
 use crate::sim::world::{World, concern};
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 impl<P: Subject> World<P> {
     pub(super) fn make_liars(

@@ -11,7 +11,7 @@ use super::CommandError;
 use crate::sim::recorder::Stamp;
 use crate::sim::subject::Subject;
 use crate::sim::world::World;
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 impl<P: Subject> World<P> {
     fn known_endpoint(&self, endpoint: Endpoint) -> Result<(), CommandError> {

@@ -20,7 +20,7 @@ use super::recorder::Stamp;
 use super::setup::check_range;
 use super::subject::Subject;
 use super::world::World;
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 use ask::Asked;
 
 /// The fastest clock that a command may ask for: ten times true time.

@@ -21,7 +21,7 @@ use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
 use crate::sim::subject::Subject;
 use crate::sim::world::{World, number};
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 impl<P: Subject> World<P> {
     pub(super) fn crash(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {

@@ -14,8 +14,8 @@ use quorumscope_core::types::{NodeId, Term};
 use super::{hotstuff_board, hybrid_board, nodes, pbft_board};
 use crate::scenario::ProtocolName;
 use crate::trace::members::{Changing, Part};
-use crate::trace::view::{Liveness, NodeView, View};
 use crate::trace::words::{board as words, fill};
+use crate::view::{Liveness, NodeView, View};
 
 /// What is known of who has said what.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,7 +6,7 @@ use quorumscope_core::types::{ClientId, NodeId, Time};
 
 use super::{Board, Column, Grid, Mark, Reached, Tree, board, board_kind, picked, threat, victims};
 use crate::scenario::{Run, Scenario};
-use crate::trace::view::{Liveness, View};
+use crate::view::{Liveness, View};
 
 const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
 const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml");

@@ -7,8 +7,8 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::entries::entry;
-use crate::trace::view::{NodeView, View};
 use crate::trace::words::{conflict as words, fill, list};
+use crate::view::{NodeView, View};
 
 /// A place at which honest nodes have committed different entries.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 //! A label for its cell and the whole of it in words, read from its payload as
 //! far as that can be read. What became of it for its client is in `outcomes`.
 
-use quorumscope_core::bft::epoch::change;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::replica::epoch::change;
 
 use crate::trace::words::{face as words, fill, members as members_text};
 

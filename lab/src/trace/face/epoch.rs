@@ -1,6 +1,6 @@
 //! What is told of a message about epochs on its way?
 
-use quorumscope_core::bft::epoch::Message;
+use quorumscope_core::replica::epoch::Message;
 
 use super::kinds::{MessageFace, MessageKind};
 use crate::trace::words::epoch::face as text;

@@ -1,6 +1,6 @@
 //! What is told of a message of HotStuff on its way?
 
-use quorumscope_core::bft::hotstuff::Message;
+use quorumscope_core::protocols::hotstuff::Message;
 
 use super::Subject;
 use super::kinds::{MessageFace, MessageKind};

@@ -4,15 +4,15 @@
 //! certificate is for which, where each is committed. Two boxes of one view say
 //! that its leader lies.
 
-use quorumscope_core::bft::hotstuff::{BlockStatus, Replica};
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;
+use quorumscope_core::protocols::hotstuff::{BlockStatus, Replica};
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Term};
 
 use super::board::{Block, Tree, runs};
-use crate::trace::view::{NodeView, View};
 use crate::trace::words::{board as words, fill, list, requests};
+use crate::view::{NodeView, View};
 
 pub(super) fn tree(view: &View, most: usize) -> Tree {
     // Views begin anew with each epoch: the tree is that of the newest.

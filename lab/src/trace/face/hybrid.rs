@@ -3,8 +3,8 @@
 //! Those of its PBFT look as PBFT's do. Terms count over the phases as those of
 //! nodes and entries do, so that what belongs together has one hue.
 
-use quorumscope_core::bft::hybrid::rounds::{Mark, Message as Round, Prepared};
-use quorumscope_core::bft::hybrid::{Message, Phase};
+use quorumscope_core::protocols::hybrid::rounds::{Mark, Message as Round, Prepared};
+use quorumscope_core::protocols::hybrid::{Message, Phase};
 use quorumscope_core::types::NodeId;
 
 use super::kinds::{MessageFace, MessageKind};

@@ -6,16 +6,16 @@
 //! certificate, all at once. Then come the alarms that end the rounds, the
 //! statements of those who have stopped, and PBFT's own grid.
 
-use quorumscope_core::bft::hybrid::rounds::{self, LinkStatus};
-use quorumscope_core::bft::hybrid::{Phase, Replica};
+use quorumscope_core::protocols::hybrid::rounds::{self, LinkStatus};
+use quorumscope_core::protocols::hybrid::{Phase, Replica};
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
 use super::board::{self, Column, Grid, Group, Mark, Reached};
 use super::pbft_board;
-use crate::trace::view::View;
 use crate::trace::words::{board as words, fill, list, requests};
+use crate::view::View;
 
 pub(super) fn grids(view: &View, most: usize) -> Vec<Grid> {
     board::grids(view, |node, detail, quorum| {

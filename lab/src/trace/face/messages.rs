@@ -3,22 +3,22 @@
 //! Its kind, a short name and its fields under the paper's names. Shapes and
 //! letters are in `kinds`, what clients are answered in `outcomes`.
 
-use quorumscope_core::bft::evidence::{Evidence, Offence};
-use quorumscope_core::bft::{Chunk, FetchChunk};
 use quorumscope_core::few;
-use quorumscope_core::raft::{
+use quorumscope_core::protocols::raft::{
     AppendEntries, AppendOutcome, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message, ReadIndexReply,
     Relay, RequestVote, RequestVoteReply,
 };
 use quorumscope_core::record::AnyMessage;
+use quorumscope_core::replica::evidence::{Evidence, Offence};
+use quorumscope_core::replica::{Chunk, FetchChunk};
 use quorumscope_core::types::Term;
 
 use super::entries::entry as entry_face;
 use super::kinds::{MessageFace, MessageKind, Sign};
 use super::outcomes::outcome as outcome_face;
 use super::{hotstuff, hybrid, pbft};
-use crate::trace::view::{Content, View};
 use crate::trace::words::pair;
+use crate::view::{Content, View};
 
 /// A message on its way.
 #[must_use]

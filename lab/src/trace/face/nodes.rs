@@ -11,8 +11,8 @@ use quorumscope_core::types::{NodeId, Term};
 use crate::adversary::Trick;
 use crate::scenario::ProtocolName;
 use crate::trace::members::Part;
-use crate::trace::view::{Liveness, NodeView, View};
 use crate::trace::words::{face as words, fill, list, members as members_text, trick as trick_words};
+use crate::view::{Liveness, NodeView, View};
 
 /// The stroke of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn one_liar_more_than_the_protocol_bears_is_told_as_such() {
-        use crate::trace::view::NodeView;
+        use crate::view::NodeView;
         let mut view = View { voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), NodeView::default());

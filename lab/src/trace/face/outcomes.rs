@@ -10,8 +10,8 @@ use quorumscope_core::record::{Fate, Verdict};
 use quorumscope_core::types::NodeId;
 
 use super::kinds::Sign;
-use crate::trace::view::OperationView;
 use crate::trace::words::{face as words, fill};
+use crate::view::OperationView;
 
 /// What a client knows of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! What is told of a message of PBFT on its way?
 
-use quorumscope_core::bft::pbft::{Message, Subject, Vote};
+use quorumscope_core::protocols::pbft::{Message, Subject, Vote};
 use quorumscope_core::types::{Sequence, Term};
 
 use super::kinds::{MessageFace, MessageKind};

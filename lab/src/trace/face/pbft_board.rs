@@ -4,14 +4,14 @@
 //! the backups' prepares, everybody's commits. A replica that has left its view
 //! shows who has asked for the next one (§4.4).
 
-use quorumscope_core::bft::pbft::{Phase, Replica, SlotStatus};
+use quorumscope_core::protocols::pbft::{Phase, Replica, SlotStatus};
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
 use super::board::{self, Column, Grid, Group, Mark, Reached, heard_of};
-use crate::trace::view::View;
 use crate::trace::words::{board as words, fill, list, requests};
+use crate::view::View;
 
 pub(super) fn grids(view: &View, most: usize) -> Vec<Grid> {
     board::grids(view, |_, detail, quorum| {

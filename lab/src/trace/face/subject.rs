@@ -10,7 +10,7 @@ use quorumscope_core::types::Term;
 
 use super::board::runs;
 use super::kinds::MessageFace;
-use crate::trace::view::{Content, View};
+use crate::view::{Content, View};
 
 /// Before a sequence number, as it is written everywhere.
 pub(super) const SEQUENCE: &str = "s";

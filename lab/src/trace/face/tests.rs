@@ -7,13 +7,13 @@ use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Tags};
 use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
+use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
 use quorumscope_core::record::{AnyMessage, Endpoint, Role};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, Wall};
 
 use super::*;
 use crate::scenario::ProtocolName;
-use crate::trace::view::{Content, Liveness, MessageView, View};
+use crate::view::{Content, Liveness, MessageView, View};
 
 fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
     Entry {

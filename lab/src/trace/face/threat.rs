@@ -3,14 +3,14 @@
 //! Where a protocol measures it, as the hybrid does. Signs say when to be
 //! careful and convict nobody.
 
-use quorumscope_core::bft::hybrid::threat::Level;
 use quorumscope_core::few;
+use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::Detail;
 
 use super::board::runs;
-use crate::trace::view::NodeView;
 use crate::trace::words::hybrid::{level, meter as words};
 use crate::trace::words::{fill, list};
+use crate::view::NodeView;
 
 /// So many steps lead from no threat to the worst one.
 pub const STEPS: u8 = 4;

@@ -7,9 +7,9 @@
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
 
-use crate::trace::view::{NodeView, View};
 use crate::trace::words::evidence::{offence, verdict as words};
 use crate::trace::words::{fill, list};
+use crate::view::{NodeView, View};
 
 /// A verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,10 +37,10 @@ pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictFace> {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::bft::evidence::{Conviction, Offence};
-    use quorumscope_core::bft::pbft;
     use quorumscope_core::crypto::Hash256;
+    use quorumscope_core::protocols::pbft;
     use quorumscope_core::record::{Body, NodeStatus, Record};
+    use quorumscope_core::replica::evidence::{Conviction, Offence};
     use quorumscope_core::types::{Mono, RecordId};
 
     use super::*;

@@ -5,10 +5,11 @@
 //! HotStuff's votes for a block, a Raft entry's way to a majority, and an epoch's to its beginning. What a liar
 //! notes of itself counts for nothing here.
 
-use quorumscope_core::bft::hybrid::rounds;
-use quorumscope_core::bft::{epoch, hotstuff, pbft};
 use quorumscope_core::event::Event;
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::{Body, Record};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{LogIndex, Sequence, Term, Time};
 
 use crate::trace::words::{fill, lanes as words};

@@ -6,7 +6,7 @@ use quorumscope_core::types::{NodeId, Time};
 use super::{End, Lanes};
 use crate::scenario::{Run, Scenario};
 use crate::trace::timeline::Timeline;
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
 const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");

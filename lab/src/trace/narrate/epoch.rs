@@ -1,6 +1,6 @@
 //! Which lines does a change of voters add to the list of events?
 
-use quorumscope_core::bft::epoch::Event;
+use quorumscope_core::replica::epoch::Event;
 use quorumscope_core::types::NodeId;
 
 use super::{Line, detail, headline};

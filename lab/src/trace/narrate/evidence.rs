@@ -1,6 +1,6 @@
 //! Which line of the list of events tells something about evidence?
 
-use quorumscope_core::bft::evidence::Event;
+use quorumscope_core::replica::evidence::Event;
 use quorumscope_core::types::NodeId;
 
 use super::{Line, headline};

@@ -3,7 +3,7 @@
 //! Commits, views that were given up and states that travel are headlines;
 //! proposals, certificates and locks are details.
 
-use quorumscope_core::bft::hotstuff::Event;
+use quorumscope_core::protocols::hotstuff::Event;
 use quorumscope_core::types::NodeId;
 
 use super::{Line, detail, headline};

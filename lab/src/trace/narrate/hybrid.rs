@@ -5,8 +5,8 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hybrid::rounds;
-use quorumscope_core::bft::hybrid::{Event, Until, threat};
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::hybrid::{Event, Until, threat};
 use quorumscope_core::types::NodeId;
 
 use super::{Line, detail, headline};

@@ -3,7 +3,7 @@
 //! Views, checkpoints and states that travel are headlines; what is prepared
 //! and committed are details.
 
-use quorumscope_core::bft::pbft::Event;
+use quorumscope_core::protocols::pbft::Event;
 use quorumscope_core::types::NodeId;
 
 use super::{Line, detail, headline};

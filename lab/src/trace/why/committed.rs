@@ -8,17 +8,17 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hybrid::rounds;
-use quorumscope_core::bft::{hotstuff, pbft};
 use quorumscope_core::event::{CommitReason, Event};
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Sequence, Term};
 
 use super::question::{count, holders};
 use super::{Explanation, ground};
-use crate::trace::view::View;
 use crate::trace::words::{committed as text, fill, list, of_term};
+use crate::view::View;
 
 /// Who makes an entry committed, as a picture counts them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

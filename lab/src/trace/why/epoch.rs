@@ -2,7 +2,7 @@
 //!
 //! Words are in `words::epoch`.
 
-use quorumscope_core::bft::epoch::Event;
+use quorumscope_core::replica::epoch::Event;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 

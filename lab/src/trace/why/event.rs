@@ -6,7 +6,7 @@
 
 use quorumscope_core::event::{CommitReason, Event, FollowerReason, IgnoreReason, Refusal, TimerReason};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::{Explanation, epoch, evidence, hotstuff, hybrid, lead, operator, pbft, snapshot, switch};

@@ -2,7 +2,7 @@
 //!
 //! Words are in `words::evidence`.
 
-use quorumscope_core::bft::evidence::{Conviction, Event};
+use quorumscope_core::replica::evidence::{Conviction, Event};
 use quorumscope_core::types::NodeId;
 
 use super::Explanation;

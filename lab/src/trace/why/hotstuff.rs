@@ -4,7 +4,7 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
+use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
 use quorumscope_core::types::NodeId;
 
 use super::{Explanation, ground};

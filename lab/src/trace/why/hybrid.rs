@@ -4,7 +4,7 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hybrid::rounds::Event;
+use quorumscope_core::protocols::hybrid::rounds::Event;
 use quorumscope_core::types::NodeId;
 
 use super::{Explanation, ground};

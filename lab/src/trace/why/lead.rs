@@ -5,7 +5,7 @@
 
 use quorumscope_core::event::{Limit, TransferRefusal};
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
 
 use super::Explanation;

@@ -8,9 +8,9 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hybrid::rounds;
-use quorumscope_core::bft::{hotstuff, pbft};
 use quorumscope_core::event::{Event, FollowerReason, TimerReason};
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Span, Time};
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::scenario::{Run, Scenario};
-use crate::trace::view::View;
+use crate::view::View;
 
 /// What is told at the end of a scenario, where this one led before.
 fn told(scenario: &str, before: u32) -> String {

@@ -97,7 +97,7 @@ impl Explanation {
         self
     }
 
-    fn by(mut self, rules: &[quorumscope_core::raft::Rule]) -> Self {
+    fn by(mut self, rules: &[quorumscope_core::protocols::raft::Rule]) -> Self {
         self.rules.extend(rules.iter().map(|rule| rule.name()));
         self
     }
@@ -146,7 +146,7 @@ pub fn chain<'a>(
 mod tests {
     use super::*;
     use quorumscope_core::event::{Event, Refusal};
-    use quorumscope_core::raft::{Message, RequestVote};
+    use quorumscope_core::protocols::raft::{Message, RequestVote};
     use quorumscope_core::record::{AnyMessage, Body};
     use quorumscope_core::types::{LogIndex, Mono, Term};
 

@@ -5,7 +5,7 @@
 
 use quorumscope_core::event::{ChangeFate, ChangeRefusal};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::Explanation;

@@ -2,7 +2,7 @@
 //!
 //! Arms stand in the order of [`Event`]. Words are in `words::pbft`.
 
-use quorumscope_core::bft::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
+use quorumscope_core::protocols::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
 use quorumscope_core::types::NodeId;
 
 use super::{Explanation, ground};

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::{Message, Rule};
 use quorumscope_core::quorum::{Majority, QuorumSystem as _, majority};
-use quorumscope_core::raft::{Message, Rule};
 use quorumscope_core::record::{AnyMessage, Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Ticket};
 
@@ -18,8 +18,8 @@ pub use super::role::why_role;
 use super::{Explanation, committed, explain};
 use crate::scenario::ProtocolName;
 use crate::trace::face;
-use crate::trace::view::{NodeView, View};
 use crate::trace::words::{fill, list, of_term, paper, principle, question as text};
+use crate::view::{NodeView, View};
 
 /// The record that answers a question, and its words.
 #[derive(Clone, Debug, PartialEq, Eq)]

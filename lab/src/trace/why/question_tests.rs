@@ -6,12 +6,12 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
 use quorumscope_core::event::Refusal;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::raft::RequestVoteReply;
+use quorumscope_core::protocols::raft::RequestVoteReply;
 use quorumscope_core::record::{DropReason, Role};
 use quorumscope_core::types::{ClientId, Incarnation, Mono, RequestNumber, Time, Wall};
 
 use super::*;
-use crate::trace::view::Liveness;
+use crate::view::Liveness;
 
 fn record(sequence: u64, node: u32, body: Body) -> Record {
     Record {

@@ -7,18 +7,19 @@
 //! records that say the same again, or speak of another instance of the protocol,
 //! are passed over. Where no record tells there is no answer.
 
-use quorumscope_core::bft::hybrid::{self, Phase, rounds};
-use quorumscope_core::bft::{epoch, hotstuff, pbft};
 use quorumscope_core::event::Event;
+use quorumscope_core::protocols::hybrid::{self, Phase, rounds};
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::{Body, Detail, Record, Role};
+use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::question::Answer;
 use super::{Explanation, explain};
 use crate::trace::members::Part;
-use crate::trace::view::{Liveness, NodeView, View};
 use crate::trace::words::epoch::{paper, principle};
 use crate::trace::words::{fill, list, question as text};
+use crate::view::{Liveness, NodeView, View};
 
 /// Why `node` is what `view` shows it to be. `newest_first` are the records that made this view.
 #[must_use]

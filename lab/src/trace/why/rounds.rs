@@ -6,12 +6,12 @@
 //! is a setting and not told here.
 
 use quorumscope_core::few;
+use quorumscope_core::protocols::raft::Message;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
-use quorumscope_core::raft::Message;
 use quorumscope_core::record::{AnyMessage, Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
-use super::super::view::View;
+use crate::view::View;
 
 /// What a leader knows of the rounds of its term.
 #[derive(Clone, Debug, PartialEq, Eq)]

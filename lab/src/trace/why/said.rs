@@ -6,8 +6,8 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::{hotstuff, pbft};
-use quorumscope_core::raft::{AppendEntries, AppendOutcome, InstallOutcome, Message};
+use quorumscope_core::protocols::raft::{AppendEntries, AppendOutcome, InstallOutcome, Message};
+use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::types::{LogIndex, NodeId};
 

@@ -3,7 +3,7 @@
 //! The part of `event` that speaks of Raft paper §7; arms stand there.
 
 use quorumscope_core::event::SnapshotReason;
-use quorumscope_core::raft::Rule;
+use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Explanation;

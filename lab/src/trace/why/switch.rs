@@ -5,7 +5,7 @@
 
 use core::fmt::Display;
 
-use quorumscope_core::bft::hybrid::{Event, StopReason, Until};
+use quorumscope_core::protocols::hybrid::{Event, StopReason, Until};
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
 use super::Explanation;

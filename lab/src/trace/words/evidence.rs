@@ -2,7 +2,7 @@
 //!
 //! One template for each event; offences are told one by one.
 
-use quorumscope_core::bft::evidence::Offence;
+use quorumscope_core::replica::evidence::Offence;
 
 /// Where a rule comes from.
 pub(crate) mod paper {

@@ -3,7 +3,7 @@
 //! One template or more for each event; which one fits is decided in
 //! `why::hybrid`, `why::switch` and `narrate::hybrid`.
 
-use quorumscope_core::bft::hybrid::threat::Level;
+use quorumscope_core::protocols::hybrid::threat::Level;
 
 /// What may become of a change of voters that is asked for.
 pub(crate) const CHANGE_WAITS: &str =

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::raft::{AllOn, Config};
+use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::{Command, Record, Role as Standing, Verdict};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Cluster, Frame, Hello, Problem, Role};
-use quorumscope_lab::trace::view::{Liveness, View};
+use quorumscope_lab::view::{Liveness, View};
 use quorumscope_node::{Host, HostSettings};
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, Relay, RoomSettings, Settings, Tokens};
 use tokio::net::TcpStream;

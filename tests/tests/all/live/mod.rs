@@ -9,7 +9,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command, DropReason};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_core::wire::Code;
-use quorumscope_lab::trace::view::Liveness;
+use quorumscope_lab::view::Liveness;
 
 use harness::{Hub, Watcher};
 

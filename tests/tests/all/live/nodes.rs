@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::OperatorAnswer;
-use quorumscope_core::raft::{AllOn, Config};
+use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::Role as Standing;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};

@@ -7,7 +7,7 @@ use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::record::{Command, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_core::wire::{Ability, Code, Problem};
-use quorumscope_lab::trace::view::View;
+use quorumscope_lab::view::View;
 
 use super::harness::{Hub, Watcher};
 

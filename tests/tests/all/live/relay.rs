@@ -5,7 +5,7 @@ use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Incarnation, Mono, NodeId, RecordId, Term, Time};
 use quorumscope_core::wire::{Cluster, Code, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
-use quorumscope_core::{raft, types::ClientId};
+use quorumscope_core::{protocols::raft, types::ClientId};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 

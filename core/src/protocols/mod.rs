@@ -1,0 +1,33 @@
+//! Which protocols exist?
+//!
+//! Each protocol has one folder. [`with_protocols!`](crate::with_protocols) is the registry: every `Any…` type and every
+//! dispatch over protocols comes from it.
+
+pub mod hotstuff;
+pub mod hybrid;
+pub mod pbft;
+pub mod raft;
+
+/// Calls a macro with the list of all protocols, as `Variant module,` pairs.
+///
+/// The module's name is also the protocol's name in scenario files and records. The order defines the tags on the wire,
+/// so a new protocol goes last.
+///
+/// ```
+/// macro_rules! names {
+///     ($($variant:ident $module:ident,)+) => { const NAMES: &[&str] = &[$(stringify!($module)),+]; };
+/// }
+/// quorumscope_core::with_protocols!(names);
+/// assert_eq!(NAMES[0], "raft");
+/// ```
+#[macro_export]
+macro_rules! with_protocols {
+    ($callback:ident) => {
+        $callback! {
+            Raft raft,
+            Pbft pbft,
+            HotStuff hotstuff,
+            Hybrid hybrid,
+        }
+    };
+}

@@ -1,0 +1,135 @@
+//! Leaders whose disk hangs: leadership is tied to a disk that works.
+
+use super::cluster::{Cluster, n};
+use crate::event::{Event, FollowerReason, Refusal};
+use crate::protocols::raft::{Message, Rule};
+use crate::record::Role;
+use crate::types::Span;
+
+/// n1 leads, its disk stops, and a client writes.
+fn hung(mut cluster: Cluster) -> Cluster {
+    cluster.elect(1);
+    cluster.slow_disks.push(n(1));
+    cluster.propose(1);
+    cluster.deliver();
+    cluster
+}
+
+/// Lets n1 send heartbeats for as long as it leads, up to a second.
+fn beat(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
+    for _ in 0..20 {
+        if cluster.role(1) == Role::Leader {
+            cluster.time_out(1);
+            cluster.deliver_where(|envelope| wanted(&envelope.message));
+        }
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
+    for rule_on in [true, false] {
+        let rules = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderDiskWorks) };
+        let mut cluster = hung(rules);
+        assert_eq!((cluster.commit(1), cluster.node(1).applied.len()), (2, 1), "committed, and not applied here");
+        beat(&mut cluster, |_| true);
+        assert_eq!(cluster.role(1) == Role::Leader, !rule_on, "the rule is what ends it");
+        assert_eq!(cluster.role(2) == Role::Leader, rule_on);
+        assert_eq!(cluster.node(1).operator, [], "nobody asked for it");
+    }
+}
+
+/// Whoever plays elections by hand makes a timer run out while a write is on its way.
+#[test]
+fn time_that_a_clock_skips_is_no_time_in_which_a_disk_hung() {
+    for by_hand in [true, false] {
+        let time_out = if by_hand { Cluster::fire } else { Cluster::time_out };
+        let mut cluster = Cluster::new(3);
+        cluster.elect(1);
+        cluster.slow_disks.push(n(2));
+        cluster.propose(1);
+        cluster.deliver();
+        for _ in 0..2 {
+            time_out(&mut cluster, 2);
+            assert_eq!(cluster.role(2) == Role::PreCandidate, by_hand);
+        }
+        let mut cluster = hung(Cluster::new(3));
+        for _ in 0..20 {
+            time_out(&mut cluster, 1);
+            cluster.deliver();
+            if cluster.role(1) != Role::Leader {
+                break;
+            }
+        }
+        assert_eq!(cluster.role(1) == Role::Leader, by_hand);
+    }
+}
+
+#[test]
+fn a_leader_that_is_needed_for_each_quorum_leads_on() {
+    for nodes in [1, 2] {
+        let mut cluster = hung(Cluster::new(nodes));
+        beat(&mut cluster, |_| true);
+        assert_eq!(cluster.role(1), Role::Leader, "{nodes} voters");
+        cluster.sync(n(1));
+        cluster.deliver();
+        assert_eq!(cluster.commit(1), 2);
+    }
+}
+
+#[test]
+fn a_disk_without_anything_to_write_is_not_asked() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.slow_disks.push(n(1));
+    beat(&mut cluster, |_| true);
+    assert_eq!(cluster.role(1), Role::Leader);
+}
+
+/// Each write takes almost an election timeout, and there is always one more.
+#[test]
+fn a_leader_whose_disk_is_slow_leads_on() {
+    let mut cluster = hung(Cluster::new(3));
+    for _ in 0..20 {
+        for _ in 0..5 {
+            cluster.propose(1);
+            cluster.time_out(1);
+            cluster.deliver();
+        }
+        assert!(cluster.sync_one(n(1)));
+    }
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
+}
+
+#[test]
+fn a_leader_that_nobody_takes_over_from_steps_down_and_waits_for_its_disk() {
+    let mut cluster = hung(Cluster::new(3));
+    beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
+    let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
+    assert!(cluster.noted(1, left));
+    assert!(!cluster.node(1).answers.is_empty(), "its clients look elsewhere");
+    for _ in 0..5 {
+        cluster.time_out(1);
+        cluster.deliver();
+    }
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 1), "it does not campaign");
+    cluster.slow_disks.clear();
+    cluster.sync(n(1));
+    cluster.time_out(1);
+    cluster.deliver();
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2), "its disk works again");
+}
+
+#[test]
+fn a_follower_whose_disk_hangs_grants_no_pre_vote() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.slow_disks.push(n(3));
+    cluster.propose(1);
+    cluster.deliver();
+    cluster.advance(Span::from_millis(400));
+    cluster.time_out(2);
+    cluster.deliver_among(&[2, 3]);
+    let refused = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::DiskHangs), .. });
+    assert!(cluster.noted(3, refused));
+    assert_eq!(cluster.term(2), 1, "nobody raises its term in vain");
+}

@@ -1,0 +1,1 @@
+//! What does the laboratory know about the hybrid?

@@ -1,0 +1,8 @@
+//! What does the laboratory know about each protocol?
+//!
+//! One folder for each protocol of [`with_protocols!`](quorumscope_core::with_protocols).
+
+pub mod hotstuff;
+pub mod hybrid;
+pub mod pbft;
+pub mod raft;
