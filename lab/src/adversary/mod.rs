@@ -5,21 +5,15 @@
 //! those of the liars it works with, and no other: what it says in the name of
 //! an honest node is made up. Chance comes from the run's seed.
 //!
-//! `aim` says whom a trick can be meant for, `generic` has the tricks that need to know nothing of a protocol, `pbft`,
-//! `hotstuff` (with `rival`) and `hybrid` those that do, `epoch` carries them through changes of voters, `frame` makes evidence
-//! against the honest, `copy` a twin's other half. Whom a liar deceives is
-//! carried out by the world (`sim::lie`). Left out: liars among the nodes of
-//! Raft, which believe each other.
+//! `generic` has the tricks that work in every protocol; `protocols/<name>/lies` has the others. `aim` checks a trick's
+//! targets, `epoch` carries tricks across reconfigurations, `frame` forges evidence, and `copy` runs a twin's second
+//! half. The simulator delivers the lies (`sim::lie`). Crash-tolerant protocols have no liars.
 
 mod aim;
 mod copy;
 mod epoch;
-mod frame;
+pub(crate) mod frame;
 mod generic;
-mod hotstuff;
-mod hybrid;
-mod pbft;
-mod rival;
 #[cfg(test)]
 mod tests;
 mod trick;
@@ -30,12 +24,10 @@ use std::sync::Arc;
 use quorumscope_core::crypto::{Signature, Signer, Statement};
 use quorumscope_core::few;
 use quorumscope_core::protocol::Protocol;
-use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, NodeId, Span};
 
 pub(crate) use aim::{is_idle, misses};
@@ -66,7 +58,7 @@ impl Plan {
         self.tricks.contains(&trick)
     }
 
-    fn is_against(&self, node: NodeId) -> bool {
+    pub(crate) fn is_against(&self, node: NodeId) -> bool {
         self.against.contains(&Endpoint::Node(node))
     }
 
@@ -167,45 +159,35 @@ fn place(rng: &mut Rng, length: usize) -> usize {
     usize::try_from(rng.below(length as u64)).unwrap_or_default()
 }
 
-fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
+pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
     list.get(place(rng, list.len()))
 }
 
-/// What a liar has to know of a protocol.
+/// The lies of one protocol. A crash-tolerant protocol keeps the defaults, which never lie.
 pub(crate) trait Deceive: Protocol {
-    /// What is said instead of a message of its own; `None` where the trick leaves it as it is.
-    fn lie(trick: Trick, message: &Self::Message, means: &mut Means<'_, Self>) -> Option<Vec<Self::Message>>;
+    /// The messages that replace one of the liar's own; `None` if the trick does not change it.
+    fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Means<'_, Self>) -> Option<Vec<Self::Message>> {
+        None
+    }
 
-    /// What is said because something was heard, and to whom.
-    fn retort(trick: Trick, heard: &Self::Message, means: &mut Means<'_, Self>) -> Vec<(NodeId, Self::Message)>;
+    /// The messages that the liar sends in response to one that it received.
+    fn retort(_trick: Trick, _heard: &Self::Message, _means: &mut Means<'_, Self>) -> Vec<(NodeId, Self::Message)> {
+        Vec::new()
+    }
 
-    /// A message without the requests of these clients; `None` where nothing of it is left.
-    fn without(message: Self::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<Self::Message>;
+    /// The message without the requests of censored clients; `None` if nothing remains.
+    fn without(message: Self::Message, _censored: &dyn Fn(ClientId) -> bool) -> Option<Self::Message> {
+        Some(message)
+    }
 
-    /// Whether it is worth to be remembered when it is heard.
-    fn is_memorable(heard: &Self::Message) -> bool;
+    /// Whether the liar keeps a received message for later lies.
+    fn is_memorable(_heard: &Self::Message) -> bool {
+        false
+    }
 
     /// The message with some bytes flipped, where that can still be read and says something else.
     fn corrupted(message: &Self::Message, rng: &mut Rng) -> Option<Self::Message> {
         generic::corrupt(message, rng)
-    }
-}
-
-impl Deceive for Raft<Switches> {
-    fn lie(_: Trick, _: &raft::Message, _: &mut Means<'_, Self>) -> Option<Vec<raft::Message>> {
-        None
-    }
-
-    fn retort(_: Trick, _: &raft::Message, _: &mut Means<'_, Self>) -> Vec<(NodeId, raft::Message)> {
-        Vec::new()
-    }
-
-    fn without(message: raft::Message, _: &dyn Fn(ClientId) -> bool) -> Option<raft::Message> {
-        Some(message)
-    }
-
-    fn is_memorable(_: &raft::Message) -> bool {
-        false
     }
 }
 

@@ -176,5 +176,5 @@ byzantine = { node = "n3", as = ["twins"], against = ["n2", "n4"] }
     run.run_to_end();
     assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]));
     assert_eq!(run.simulation().coverage().liars, 1, "it is one liar, and not two");
-    assert!(run.simulation().coverage().twins > 0);
+    assert!(run.simulation().coverage().lies[Trick::Twins as usize] > 0);
 }

@@ -5,120 +5,84 @@
 
 use crate::scenario::ProtocolName;
 
-/// One way to lie. Several of them are done one after the other to each message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Trick {
+/// Defines each trick once, with its name in scenario files.
+macro_rules! tricks {
+    ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
+        /// One way to lie. A liar applies its tricks to each message, in order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum Trick {
+            $($(#[$doc])* $trick,)+
+        }
+
+        impl Trick {
+            /// All tricks.
+            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$trick),+];
+
+            /// The names of their coverage counters, in the same order.
+            pub(crate) const COUNTERS: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
+
+            /// The name in scenario files.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                [$($name),+][self as usize]
+            }
+        }
+    };
+}
+
+tricks! {
     /// Two copies of the honest node under one key, each of which talks to one side of the others: equivocation in
     /// every phase of every protocol ("Twins: BFT Systems Made Robust", Bano et al. 2021).
-    Twins,
+    Twins = "twins",
     /// Some hear nothing of it.
-    Withhold,
+    Withhold = "withhold",
     /// What it says comes late.
-    Delay,
+    Delay = "delay",
     /// What it said long ago comes again.
-    Replay,
+    Replay = "replay",
     /// What it says is signed for another cluster.
-    OtherCluster,
+    OtherCluster = "other-cluster",
     /// Bytes are flipped on the way.
-    Corrupt,
+    Corrupt = "corrupt",
     /// What it says comes many times.
-    Repeat,
+    Repeat = "repeat",
     /// It says nothing at all.
-    Silent,
+    Silent = "silent",
     /// Requests of a client are not taken.
-    Censor,
+    Censor = "censor",
     /// Views far ahead.
-    Inflate,
+    Inflate = "inflate",
     /// Certificates with made-up signatures of others.
-    Forge,
+    Forge = "forge",
     /// Clients are told other results than came out.
-    FalseReply,
+    FalseReply = "false-reply",
     /// PBFT: a view change that says nothing of what was prepared. Hybrid: votes and stop statements too.
-    HidePrepared,
+    HidePrepared = "hide-prepared",
     /// PBFT: a new view that does not follow from its view changes.
-    FalseNewView,
+    FalseNewView = "false-new-view",
     /// Hybrid: an alarm without a threat.
-    FalseAlarm,
+    FalseAlarm = "false-alarm",
     /// HotStuff: a block on a parent that is not the highest certified one.
-    BadParent,
+    BadParent = "bad-parent",
     /// HotStuff: votes for two blocks of one view.
-    VoteTwice,
+    VoteTwice = "vote-twice",
     /// HotStuff: a vote for whatever is proposed.
-    VoteAll,
+    VoteAll = "vote-all",
     /// HotStuff: a leader's block that follows nothing, and a certificate of it with made-up signatures.
-    ForgeRival,
+    ForgeRival = "forge-rival",
     /// HotStuff: the same with a certificate that names the liar alone, as often as it takes.
-    SignThrice,
+    SignThrice = "sign-thrice",
     /// HotStuff: an old certificate under the number of a later view.
-    Rename,
+    Rename = "rename",
     /// HotStuff: a block stamped with the beginning of time.
-    FalseTime,
+    FalseTime = "false-time",
     /// Hybrid: something else than stop statements is ordered where PBFT is to begin.
-    FalseOpening,
+    FalseOpening = "false-opening",
     /// Hybrid: PBFT is said to have ended, with a state in which nothing has happened.
-    FalseEnd,
+    FalseEnd = "false-end",
 }
 
 impl Trick {
-    /// All of them.
-    pub const ALL: [Self; 24] = [
-        Self::Twins,
-        Self::Withhold,
-        Self::Delay,
-        Self::Replay,
-        Self::OtherCluster,
-        Self::Corrupt,
-        Self::Repeat,
-        Self::Silent,
-        Self::Censor,
-        Self::Inflate,
-        Self::Forge,
-        Self::FalseReply,
-        Self::HidePrepared,
-        Self::FalseNewView,
-        Self::FalseAlarm,
-        Self::BadParent,
-        Self::VoteTwice,
-        Self::VoteAll,
-        Self::ForgeRival,
-        Self::SignThrice,
-        Self::Rename,
-        Self::FalseTime,
-        Self::FalseOpening,
-        Self::FalseEnd,
-    ];
-
-    /// As it is written.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Twins => "twins",
-            Self::Withhold => "withhold",
-            Self::Delay => "delay",
-            Self::Replay => "replay",
-            Self::OtherCluster => "other-cluster",
-            Self::Corrupt => "corrupt",
-            Self::Repeat => "repeat",
-            Self::Silent => "silent",
-            Self::Censor => "censor",
-            Self::Inflate => "inflate",
-            Self::Forge => "forge",
-            Self::FalseReply => "false-reply",
-            Self::HidePrepared => "hide-prepared",
-            Self::FalseNewView => "false-new-view",
-            Self::FalseAlarm => "false-alarm",
-            Self::BadParent => "bad-parent",
-            Self::VoteTwice => "vote-twice",
-            Self::VoteAll => "vote-all",
-            Self::ForgeRival => "forge-rival",
-            Self::SignThrice => "sign-thrice",
-            Self::Rename => "rename",
-            Self::FalseTime => "false-time",
-            Self::FalseOpening => "false-opening",
-            Self::FalseEnd => "false-end",
-        }
-    }
-
     /// The trick of this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {

@@ -12,18 +12,16 @@ use litemap::LiteMap;
 use quorumscope_core::crypto::{Hash256, Identity};
 use quorumscope_core::entry::{Entry, EntryKind, Proposal};
 use quorumscope_core::log::Log;
-use quorumscope_core::machine::any::AnyMachine;
-use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::request::identity;
-use quorumscope_core::storage::{DiskImage, Hard};
+
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Term, Time};
 
 use super::early::{Committed, Name};
 use super::execution::{Execution, describe, describe_both};
 use super::oracle::{Finding, position};
 use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_TIME, VALIDITY};
-use super::{Checks, Standing};
+use super::{AfterStep, Checks, Stored};
 use crate::view::Violation;
 
 /// An entry as an honest node put it into its log first.
@@ -94,7 +92,7 @@ impl ByzantineChecks {
     }
 
     /// What a disk holds now against what it held: nothing is lost, and all of it is decided.
-    fn stored<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>, from: LogIndex) {
+    fn stored(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
         let last = image.last_index();
         let held = self.durable.insert(node, last).unwrap_or_default();
         if last < held {
@@ -102,8 +100,8 @@ impl ByzantineChecks {
             self.report(at, node, (DURABILITY, detail));
         }
         let from = from.0.max(image.base.index.next().0);
-        let entries = image.entries(LogIndex(from), last).to_vec();
-        for entry in &entries {
+        let entries = (from..=last.0).filter_map(|index| image.get(LogIndex(index)));
+        for entry in entries {
             if let Some(finding) = self.take(node, entry) {
                 self.report(at, node, finding);
             }
@@ -119,8 +117,8 @@ impl Checks for ByzantineChecks {
         }
     }
 
-    fn log_changed(&mut self, seen: &Standing<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        let Standing { at, node, .. } = *seen;
+    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        let AfterStep { at, node, .. } = *seen;
         if let Some(from) = truncate {
             let detail = format!("{node} removed what it had decided from index {from} on");
             self.report(at, node, (INTEGRITY, detail));
@@ -151,11 +149,11 @@ impl Checks for ByzantineChecks {
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>, from: LogIndex) {
+    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
         self.stored(at, node, image, from);
     }
 
-    fn crashed<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>) {
+    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
         self.stored(at, node, image, image.base.index.next());
     }
 
@@ -169,17 +167,6 @@ impl Checks for ByzantineChecks {
 
     fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
         self.execution.state(at, node, index, state);
-    }
-
-    /// There are no edges yet where nodes may lie.
-    fn edge(
-        &mut self,
-        _at: Time,
-        _node: NodeId,
-        _through: LogIndex,
-        _state: &Sessions<AnyMachine>,
-        _empty: impl FnOnce() -> Sessions<AnyMachine>,
-    ) {
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {

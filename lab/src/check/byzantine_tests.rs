@@ -3,6 +3,7 @@
 use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::Wall;
 
 use super::*;
@@ -34,7 +35,7 @@ impl Story {
     fn decides(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let log = Log::new(entries);
         let (node, term) = (NodeId(node), Term(0));
-        let seen = Standing { at: AT, node, leads: false, term, log: &log, members: None };
+        let seen = AfterStep { at: AT, node, leads: false, term, log: &log, members: None };
         self.0.log_changed(&seen, None, entries);
         self
     }
@@ -42,7 +43,7 @@ impl Story {
     fn stores(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let mut image = DiskImage::<HardState>::formatted(1, NodeId(node), Membership::default());
         image.log = entries.to_vec();
-        self.0.durable(AT, NodeId(node), &image, LogIndex(1));
+        self.0.durable(AT, NodeId(node), Stored::of(&image), LogIndex(1));
         self
     }
 
@@ -84,7 +85,7 @@ fn a_gap_and_a_truncation_break_integrity() {
     Story::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "nobody has decided what comes before");
     let mut story = Story::new();
     let log = Log::default();
-    let seen = Standing { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
+    let seen = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
     story.0.log_changed(&seen, Some(LogIndex(1)), &[]);
     story.breaks_only(INTEGRITY, "removed");
 }

@@ -52,7 +52,10 @@ fn whoever_is_framed_is_convicted_where_nobody_looks_at_signatures_and_the_check
         let mut honest = Run::new(&scenario).expect("it can run");
         honest.run_to_end();
         let coverage = honest.simulation().coverage();
-        assert!(coverage.made_up > 0 && coverage.forged > 0, "{protocol}: it forges, and in vain");
+        assert!(
+            coverage.lies[crate::adversary::Trick::Forge as usize] > 0 && coverage.forged > 0,
+            "{protocol}: it forges, and in vain"
+        );
         assert_eq!((honest.simulation().violations(), coverage.convictions), (&[][..], 0), "{protocol}");
 
         let deceived = |setup| {

@@ -55,14 +55,14 @@ pub struct EarlyAnswers {
 
 impl EarlyAnswers {
     /// A client was told that its request stands at `index` in the log of the leader of `term`.
-    pub fn told(&mut self, name: Name, index: LogIndex, term: Term, committed: &impl Committed) -> Option<Judged> {
+    pub fn told(&mut self, name: Name, index: LogIndex, term: Term, committed: &dyn Committed) -> Option<Judged> {
         self.open.insert(name, (index, term));
         let there = committed.name_at(index)?;
         self.settle(name, there, committed)
     }
 
     /// The entry at `index` is committed now.
-    pub fn committed(&mut self, index: LogIndex, committed: &impl Committed) -> Vec<Judged> {
+    pub fn committed(&mut self, index: LogIndex, committed: &dyn Committed) -> Vec<Judged> {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
         }
@@ -74,7 +74,7 @@ impl EarlyAnswers {
     }
 
     /// Judges an open one, where `there` is committed in its place or is the request itself.
-    fn settle(&mut self, name: Name, there: Name, committed: &impl Committed) -> Option<Judged> {
+    fn settle(&mut self, name: Name, there: Name, committed: &dyn Committed) -> Option<Judged> {
         let place = self.open.remove(&name)?;
         if name == there || committed.holds(name) {
             return Some(judged(name, place, Fate::Safe));

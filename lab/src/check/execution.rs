@@ -15,7 +15,7 @@ use super::property::STATE_MACHINE_SAFETY;
 use crate::view::Violation;
 
 /// How often one property is reported in a run: a broken world breaks at every event.
-pub(super) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;
+pub(crate) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;
 
 /// An entry as some node applied it first.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ struct FirstApplied {
 
 /// What was executed first at each index, and what contradicts it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Execution {
+pub(crate) struct Execution {
     /// By index: what was applied first, and by whom.
     applied: Arc<Vec<Option<FirstApplied>>>,
     /// By index: the state of whoever stood there first when a snapshot was made or installed.
@@ -37,7 +37,7 @@ pub(super) struct Execution {
 
 impl Execution {
     /// The node applied an entry.
-    pub(super) fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+    pub(crate) fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
         if entry.kind == EntryKind::Elided {
             return; // Its log and its state are compared; what it applied is another entry's digest.
         }
@@ -59,7 +59,7 @@ impl Execution {
     }
 
     /// The node's state at `index` is this: it made a snapshot of it, or installed one.
-    pub(super) fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+    pub(crate) fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
         let Some((first, by)) = self.states.get(&index) else {
             Arc::make_mut(&mut self.states).insert(index, (state, node));
             return;
@@ -71,7 +71,7 @@ impl Execution {
     }
 
     /// Keeps a contradiction.
-    pub(super) fn report(&mut self, at: Time, node: Option<NodeId>, (property, detail): Finding) {
+    pub(crate) fn report(&mut self, at: Time, node: Option<NodeId>, (property, detail): Finding) {
         let count = self.reported.entry(property).or_default();
         *count += 1;
         if *count <= MAX_FINDINGS_PER_PROPERTY {
@@ -80,18 +80,18 @@ impl Execution {
     }
 
     /// Whether anything is newly broken.
-    pub(super) fn has_findings(&self) -> bool {
+    pub(crate) fn has_findings(&self) -> bool {
         !self.findings.is_empty()
     }
 
     /// Newly broken.
-    pub(super) fn take_findings(&mut self) -> Vec<Violation> {
+    pub(crate) fn take_findings(&mut self) -> Vec<Violation> {
         std::mem::take(&mut self.findings)
     }
 }
 
 /// An entry in a sentence: term and whose command it is.
-pub(super) fn describe(entry: &Entry) -> String {
+pub(crate) fn describe(entry: &Entry) -> String {
     let what = match entry.kind {
         EntryKind::Command => format!("{} {}", entry.client, entry.number),
         EntryKind::Configuration => "a configuration".into(),
@@ -104,7 +104,7 @@ pub(super) fn describe(entry: &Entry) -> String {
 }
 
 /// Two different entries in a sentence: what sets them apart stands in it.
-pub(super) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
+pub(crate) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
     let (first, second) = (describe(one), describe(other));
     if first != second {
         return (first, second);

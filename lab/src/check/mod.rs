@@ -18,7 +18,7 @@ mod byzantine;
 mod conviction;
 pub mod early;
 mod edge;
-mod execution;
+pub(crate) mod execution;
 mod history;
 pub mod linearizable;
 pub mod liveness;
@@ -38,15 +38,16 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::record::Role;
-use quorumscope_core::storage::{DiskImage, Hard};
+use quorumscope_core::record::{AnyHard, Role};
+use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use crate::view::Violation;
 
 /// A node after a step.
 #[derive(Clone, Copy, Debug)]
-pub struct Standing<'a> {
+pub struct AfterStep<'a> {
     /// When.
     pub at: Time,
     /// Which node.
@@ -61,15 +62,44 @@ pub struct Standing<'a> {
     pub members: Option<&'a Membership>,
 }
 
+/// The durable log of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Stored<'a> {
+    /// The last compacted entry.
+    pub base: Base,
+    /// The entries after `base`.
+    pub log: &'a [Arc<Entry>],
+    /// The newest snapshot.
+    pub snapshot: Option<&'a Snapshot>,
+}
+
+impl<'a> Stored<'a> {
+    /// The log of a disk image.
+    #[must_use]
+    pub fn of<H>(image: &'a DiskImage<H>) -> Self {
+        Self { base: image.base, log: &image.log, snapshot: image.snapshot.as_deref() }
+    }
+
+    pub(crate) fn last_index(self) -> LogIndex {
+        LogIndex(self.base.index.0 + self.log.len() as u64)
+    }
+
+    pub(crate) fn get(self, index: LogIndex) -> Option<&'a Arc<Entry>> {
+        self.log.get(usize::try_from(index.0.checked_sub(self.base.index.next().0)?).ok()?)
+    }
+}
+
+dyn_clone::clone_trait_object!(Checks);
+
 /// The checkers of a protocol, fed after each event.
-pub trait Checks: Clone + early::Committed {
+pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// A client sends this for the first time or again. Where clients are believed, nobody asks.
     fn asked(&mut self, proposal: &Proposal) {
         let _ = proposal;
     }
 
     /// After a step that began a write: what it did to the node's log in memory.
-    fn log_changed(&mut self, seen: &Standing<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
+    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
 
     /// After a step in which role or term changed.
     fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log);
@@ -78,10 +108,16 @@ pub trait Checks: Clone + early::Committed {
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log);
 
     /// Completed writes were applied to the node's disk image; `from` is the lowest index that may have changed.
-    fn durable<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>, from: LogIndex);
+    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex);
+
+    /// The hard state of one write became durable, by a sync or by luck in a crash. Writes come in order, before
+    /// [`durable`](Self::durable) or [`crashed`](Self::crashed).
+    fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
+        let _ = (at, node, hard);
+    }
 
     /// The node crashed, and this is left on its disk.
-    fn crashed<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>);
+    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>);
 
     /// The store of a node that is down is gone.
     fn store_lost(&mut self, node: NodeId);
@@ -100,8 +136,10 @@ pub trait Checks: Clone + early::Committed {
         node: NodeId,
         through: LogIndex,
         state: &Sessions<AnyMachine>,
-        empty: impl FnOnce() -> Sessions<AnyMachine>,
-    );
+        empty: &dyn Fn() -> Sessions<AnyMachine>,
+    ) {
+        let _ = (at, node, through, state, empty);
+    }
 
     /// These entries, from index 1, were committed before the run began.
     fn given(&mut self, committed: &[Arc<Entry>]) {

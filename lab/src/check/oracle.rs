@@ -23,9 +23,10 @@ use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::snapshot::Base;
-use quorumscope_core::storage::{DiskImage, Hard};
+
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
+use super::Stored;
 use super::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL, DURABILITY};
 
 /// An entry that counts as committed.
@@ -64,10 +65,10 @@ pub(super) struct Oracle {
 }
 
 /// A contradiction: property and sentence.
-pub(super) type Finding = (&'static str, String);
+pub(crate) type Finding = (&'static str, String);
 
 /// The position of an index in a table that starts at index 1.
-pub(super) fn position(index: LogIndex) -> usize {
+pub(crate) fn position(index: LogIndex) -> usize {
     usize::try_from(index.0.saturating_sub(1)).unwrap_or(usize::MAX)
 }
 
@@ -152,11 +153,11 @@ impl Oracle {
     }
 
     /// A node's disk holds `image` now; from index `from` on it may differ from before.
-    pub(super) fn durable<H: Hard>(&mut self, node: NodeId, image: &DiskImage<H>, from: LogIndex) -> Vec<Finding> {
+    pub(super) fn durable(&mut self, node: NodeId, image: Stored<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
         let member = known(&mut self.members, node);
         findings.extend(lost_decided(&self.decided, member, image, from));
-        let snapshot = image.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        let snapshot = image.snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
         if snapshot != member.snapshot || image.base.index > snapshot {
             member.snapshot = snapshot;
             findings.extend(false_snapshot(&self.decided, image));
@@ -173,7 +174,7 @@ impl Oracle {
                 counted.push(Arc::clone(entry));
             }
         }
-        if image.snapshot.as_ref().is_some_and(|snapshot| snapshot.meta.subscription.is_some()) {
+        if image.snapshot.is_some_and(|snapshot| snapshot.meta.subscription.is_some()) {
             counted.clear(); // A store with holes is no copy.
         }
         for entry in &counted {
@@ -183,7 +184,7 @@ impl Oracle {
     }
 
     /// A node crashed, and this is left: what was lucky counts, what was not written never will.
-    pub(super) fn crashed<H: Hard>(&mut self, node: NodeId, image: &DiskImage<H>) -> Vec<Finding> {
+    pub(super) fn crashed(&mut self, node: NodeId, image: Stored<'_>) -> Vec<Finding> {
         let Some(member) = self.members.get(&node) else { return Vec::new() };
         let base = position(image.base.index.next());
         let pairs = image.log.iter().zip(member.held.iter().skip(base));
@@ -206,7 +207,7 @@ impl Oracle {
     }
 
     /// One more voter holds the entry in the way that counts.
-    fn attest<H: Hard>(&mut self, node: NodeId, entry: &Arc<Entry>, image: &DiskImage<H>) -> Option<Finding> {
+    fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: Stored<'_>) -> Option<Finding> {
         let known = self.decided.get(position(entry.index));
         if known.is_some_and(|known| known.entry.term == entry.term) {
             return None;
@@ -216,7 +217,7 @@ impl Oracle {
         if !self.quorums.get(&entry.term).unwrap_or(&self.first).is_quorum(|voter| by.contains(&voter)) {
             return None;
         }
-        self.decide(entry, image.base, |index| image.entries(index, index).first())
+        self.decide(entry, image.base, |index| image.get(index))
     }
 
     /// Decides the entry and all before it in the log of the node that completed the quorum.
@@ -260,16 +261,16 @@ fn covered(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item =
 }
 
 /// The term at `index` of a store; known at its base.
-fn term_in<H: Hard>(image: &DiskImage<H>, index: LogIndex) -> Option<Term> {
+fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
     if index == image.base.index {
         return Some(image.base.term);
     }
-    image.entries(index, index).first().map(|entry| entry.term)
+    image.get(index).map(|entry| entry.term)
 }
 
 /// A snapshot holds what is committed, and nothing else; no log starts after it.
-fn false_snapshot<H: Hard>(decided: &[Decided], image: &DiskImage<H>) -> Option<Finding> {
-    let (index, term) = image.snapshot.as_ref().map_or_else(Default::default, |snapshot| {
+fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
+    let (index, term) = image.snapshot.map_or_else(Default::default, |snapshot| {
         let meta = &snapshot.meta;
         (meta.index, meta.term)
     });
@@ -286,12 +287,7 @@ fn false_snapshot<H: Hard>(decided: &[Decided], image: &DiskImage<H>) -> Option<
 }
 
 /// The first committed entry that the store held and holds no longer, although the node means to keep it.
-fn lost_decided<H: Hard>(
-    decided: &[Decided],
-    member: &Member,
-    image: &DiskImage<H>,
-    from: LogIndex,
-) -> Option<Finding> {
+fn lost_decided(decided: &[Decided], member: &Member, image: Stored<'_>, from: LogIndex) -> Option<Finding> {
     let before = decided.iter().zip(member.held.iter().zip(member.memory.iter())).skip(position(from));
     let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
     let is_lost = |decided: &Decided| {

@@ -1,6 +1,7 @@
 //! What the oracle counts as committed, and what it takes for lost.
 
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::storage::DiskImage;
 
 use super::super::raft::testing::{image, log_of, run};
 use quorumscope_core::protocols::raft::HardState;
@@ -13,7 +14,7 @@ fn take_and_sync(oracle: &mut Oracle, node: u32, node_term: u64, from: u64, term
     let log = log_of(terms);
     let new = &log[usize::try_from(from - 1).expect("small")..];
     let lost = oracle.taken(NodeId(node), Term(node_term), Base::NONE, Some(LogIndex(from)), new);
-    lost.into_iter().chain(oracle.durable(NodeId(node), &image(node_term, terms), LogIndex(from))).collect()
+    lost.into_iter().chain(oracle.durable(NodeId(node), Stored::of(&image(node_term, terms)), LogIndex(from))).collect()
 }
 
 #[test]
@@ -31,7 +32,7 @@ fn what_is_only_in_memory_does_not_count() {
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
     oracle.taken(NodeId(3), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.crashed(NodeId(2), &image(1, &[])), []);
+    assert_eq!(oracle.crashed(NodeId(2), Stored::of(&image(1, &[]))), []);
     assert_eq!(oracle.take_fresh(), []);
 }
 
@@ -40,7 +41,7 @@ fn an_unsynced_entry_that_outlives_the_crash_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.crashed(NodeId(2), &image(1, &[1])), []);
+    assert_eq!(oracle.crashed(NodeId(2), Stored::of(&image(1, &[1]))), []);
     assert_eq!(oracle.take_fresh(), run(&[1]));
 }
 
@@ -62,7 +63,7 @@ fn a_disk_that_confirms_after_the_term_has_moved_on_still_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.durable(NodeId(2), &image(2, &[1]), LogIndex(1)), []);
+    assert_eq!(oracle.durable(NodeId(2), Stored::of(&image(2, &[1])), LogIndex(1)), []);
     assert_eq!(oracle.take_fresh(), run(&[1]));
 }
 
@@ -97,14 +98,14 @@ fn what_a_snapshot_takes_the_place_of_is_not_lost_and_later_entries_still_count(
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
     oracle.take_fresh();
     // n2 compacts its own log; n3 had nothing and gets the snapshot; both take an entry after it.
-    assert_eq!(oracle.durable(NodeId(2), &compacted(&[1, 1, 1], (2, 1)), LogIndex(3)), []);
-    assert_eq!(oracle.durable(NodeId(3), &compacted(&[], (3, 1)), LogIndex(4)), []);
+    assert_eq!(oracle.durable(NodeId(2), Stored::of(&compacted(&[1, 1, 1], (2, 1))), LogIndex(3)), []);
+    assert_eq!(oracle.durable(NodeId(3), Stored::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
     let log = log_of(&[1, 1, 1, 1]);
     for (node, base) in [(2, 2), (3, 3)] {
         oracle.taken(NodeId(node), Term(1), Base { index: LogIndex(base), term: Term(1) }, None, &log[3..]);
         let image = compacted(&[1, 1, 1, 1], (base, 1));
-        assert_eq!(oracle.durable(NodeId(node), &image, LogIndex(4)), []);
-        assert_eq!(oracle.crashed(NodeId(node), &image), []);
+        assert_eq!(oracle.durable(NodeId(node), Stored::of(&image), LogIndex(4)), []);
+        assert_eq!(oracle.crashed(NodeId(node), Stored::of(&image)), []);
     }
     assert_eq!(oracle.take_fresh(), [(LogIndex(4), Term(1))]);
 }
@@ -116,11 +117,11 @@ fn a_snapshot_of_what_is_not_committed_and_a_log_beyond_its_snapshot_are_found()
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
     let mut names = Vec::new();
     for base in [(2, 2), (3, 1)] {
-        names.extend(oracle.durable(NodeId(3), &compacted(&[], base), LogIndex(base.0 + 1)));
+        names.extend(oracle.durable(NodeId(3), Stored::of(&compacted(&[], base)), LogIndex(base.0 + 1)));
     }
     let mut beyond = compacted(&[], (1, 1));
     beyond.base.index = LogIndex(2);
-    names.extend(oracle.durable(NodeId(3), &beyond, LogIndex(3)));
+    names.extend(oracle.durable(NodeId(3), Stored::of(&beyond), LogIndex(3)));
     let names: Vec<_> = names.into_iter().map(|(property, _)| property).collect();
     assert_eq!(names, [COMMIT_IS_DECIDED, COMMIT_IS_DECIDED, DURABILITY]);
 }
@@ -130,8 +131,8 @@ fn a_store_that_goes_back_to_an_older_snapshot_is_found() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
-    assert_eq!(oracle.durable(NodeId(2), &compacted(&[], (3, 1)), LogIndex(4)), []);
-    let findings = oracle.durable(NodeId(2), &compacted(&[], (1, 1)), LogIndex(2));
+    assert_eq!(oracle.durable(NodeId(2), Stored::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
+    let findings = oracle.durable(NodeId(2), Stored::of(&compacted(&[], (1, 1))), LogIndex(2));
     assert!(matches!(findings.as_slice(), [(DURABILITY, _)]), "{findings:?}");
 }
 
@@ -141,10 +142,10 @@ fn a_store_that_drops_a_committed_entry_is_found_and_a_lost_store_is_not() {
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
     let (mut crashing, mut losing) = (oracle.clone(), oracle);
-    let findings = crashing.crashed(NodeId(2), &image(1, &[1]));
+    let findings = crashing.crashed(NodeId(2), Stored::of(&image(1, &[1])));
     assert!(matches!(findings.as_slice(), [(DURABILITY, detail)] if detail.contains("index 2 (t1)")), "{findings:?}");
     losing.store_lost(NodeId(2));
-    assert_eq!(losing.crashed(NodeId(2), &image(0, &[])), []);
+    assert_eq!(losing.crashed(NodeId(2), Stored::of(&image(0, &[]))), []);
 }
 
 /// PROTOCOLS.md: a quorum of each half, while the configuration of the entry's leader is joint.
@@ -198,5 +199,5 @@ fn what_was_cut_before_it_was_committed_elsewhere_is_not_lost() {
     assert_eq!(oracle.taken(NodeId(3), Term(2), Base::NONE, Some(LogIndex(1)), &log_of(&[2])), None);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     assert_eq!(take_and_sync(&mut oracle, 2, 1, 1, &[1]), []);
-    assert_eq!(oracle.durable(NodeId(3), &image(2, &[2]), LogIndex(1)), []);
+    assert_eq!(oracle.durable(NodeId(3), Stored::of(&image(2, &[2])), LogIndex(1)), []);
 }

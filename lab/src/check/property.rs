@@ -61,36 +61,44 @@ pub const ALL: [&str; 17] = [
     SOMEBODY_ASKS,
 ];
 
-/// Those that are checked after every event of a protocol's run, in the order of this file.
+/// The properties that the checkers test after every event of a protocol's run.
 #[must_use]
 pub fn of(protocol: ProtocolName) -> &'static [&'static str] {
-    const RAFT: &[&str] = &[
-        ELECTION_SAFETY,
-        LEADER_APPEND_ONLY,
-        LOG_MATCHING,
-        LEADER_COMPLETENESS,
-        STATE_MACHINE_SAFETY,
-        COMMIT_IS_DECIDED,
-        DECIDED_IS_FINAL,
-        DURABILITY,
-        EDGE_STATE,
-        LOG_TIME,
-    ];
-    const BYZANTINE: &[&str] = &[
-        STATE_MACHINE_SAFETY,
-        COMMIT_IS_DECIDED,
-        DURABILITY,
-        LOG_TIME,
-        AGREEMENT,
-        VALIDITY,
-        INTEGRITY,
-        NO_HONEST_CONVICTED,
-    ];
-    match protocol {
-        ProtocolName::Raft => RAFT,
-        ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid => BYZANTINE,
+    macro_rules! dispatch {
+        ($($variant:ident $module:ident,)+) => {
+            match protocol {
+                $(ProtocolName::$variant => crate::protocols::$module::subject::PROPERTIES,)+
+            }
+        };
     }
+    quorumscope_core::with_protocols! { dispatch }
 }
+
+/// What [`RaftChecks`](super::RaftChecks) tests.
+pub(crate) const RAFT: &[&str] = &[
+    ELECTION_SAFETY,
+    LEADER_APPEND_ONLY,
+    LOG_MATCHING,
+    LEADER_COMPLETENESS,
+    STATE_MACHINE_SAFETY,
+    COMMIT_IS_DECIDED,
+    DECIDED_IS_FINAL,
+    DURABILITY,
+    EDGE_STATE,
+    LOG_TIME,
+];
+
+/// What [`ByzantineChecks`](super::ByzantineChecks) tests.
+pub(crate) const BYZANTINE: &[&str] = &[
+    STATE_MACHINE_SAFETY,
+    COMMIT_IS_DECIDED,
+    DURABILITY,
+    LOG_TIME,
+    AGREEMENT,
+    VALIDITY,
+    INTEGRITY,
+    NO_HONEST_CONVICTED,
+];
 
 /// The property that `name` means: case, spaces, hyphens and underscores do not matter.
 #[must_use]

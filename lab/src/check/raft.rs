@@ -22,7 +22,7 @@ use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocols::raft::MAX_LOG_TIME_JUMP;
 use quorumscope_core::record::Role;
-use quorumscope_core::storage::{DiskImage, Hard};
+
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use super::early::{Committed, Name};
@@ -32,7 +32,7 @@ use super::oracle::{Finding, Oracle, position};
 use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
-use super::{Checks, Standing};
+use super::{AfterStep, Checks, Stored};
 use crate::view::Violation;
 
 /// An entry as some log held it first.
@@ -75,8 +75,8 @@ impl RaftChecks {
 }
 
 impl Checks for RaftChecks {
-    fn log_changed(&mut self, seen: &Standing<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        let Standing { at, node, leads: is_leader, term, log, members } = *seen;
+    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        let AfterStep { at, node, leads: is_leader, term, log, members } = *seen;
         if let Some(from) = truncate
             && is_leader
         {
@@ -143,12 +143,12 @@ impl Checks for RaftChecks {
         self.report(at, Some(node), (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>, from: LogIndex) {
+    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
         let findings = self.oracle.durable(node, image, from);
         findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
     }
 
-    fn crashed<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>) {
+    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
         self.leading.remove(&node);
         let findings = self.oracle.crashed(node, image);
         findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
@@ -172,7 +172,7 @@ impl Checks for RaftChecks {
         node: NodeId,
         through: LogIndex,
         state: &Sessions<AnyMachine>,
-        empty: impl FnOnce() -> Sessions<AnyMachine>,
+        empty: &dyn Fn() -> Sessions<AnyMachine>,
     ) {
         let known = self.edges.remove(&node).filter(|shadow| shadow.is_before(through));
         let mut shadow = known.unwrap_or_else(|| Arc::new(Shadow::new(empty())));

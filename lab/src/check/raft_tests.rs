@@ -1,6 +1,7 @@
 //! Histories by hand, broken and correct, for each property.
 
 use quorumscope_core::entry::{Class, EntryKind, Tags};
+use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, RequestNumber, Wall};
 
 use quorumscope_core::membership::Membership;
@@ -47,8 +48,8 @@ fn members() -> Membership {
     Membership::of(VOTERS.to_vec())
 }
 
-fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> Standing<'a> {
-    Standing { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
+fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {
+    AfterStep { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
 }
 
 /// A cluster whose logs are told by their terms.
@@ -70,7 +71,7 @@ impl Story {
 
     fn syncs(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
         let image = image(term, terms);
-        self.0.durable(AT, NodeId(node), &image, LogIndex(from));
+        self.0.durable(AT, NodeId(node), Stored::of(&image), LogIndex(from));
         self
     }
 
@@ -116,7 +117,7 @@ fn two_leaders_of_one_term_break_election_safety() {
 fn a_leader_elected_again_in_its_term_after_a_crash_breaks_election_safety() {
     let mut story = Story::new();
     story.leads(1, 2, &[]);
-    story.0.crashed(AT, NodeId(1), &image(0, &[]));
+    story.0.crashed(AT, NodeId(1), Stored::of(&image(0, &[])));
     story.leads(1, 2, &[]).breaks_only(ELECTION_SAFETY, "a second time");
 }
 

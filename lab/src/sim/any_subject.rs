@@ -1,44 +1,30 @@
 //! How does one world run every protocol?
 //!
-//! [`World`](super::world::World) is compiled once for each protocol that it is
-//! asked to run. That is fast, and much to download: the page asks for one
-//! protocol that is any of them, and pays with a few moves of messages a step.
-//! Messages and hard states are those that records carry, which are hashed as
-//! the protocol's own, so a run has the same digest and the same records here
-//! and there. The list of protocols stands at the end, and nowhere else.
+//! [`AnyProtocol`] dispatches to the protocols of the registry, so the simulator is compiled once for all of them. Each
+//! step pays a few moves of messages. Messages and hard states hash as the protocol's own, so the dispatch does not
+//! change a run's digest.
 
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 use quorumscope_core::crypto::Claim;
-use quorumscope_core::entry::{Entry, Proposal};
 use quorumscope_core::log::Log;
-use quorumscope_core::machine::any::AnyMachine;
-use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
-use quorumscope_core::protocols::hotstuff::HotStuff;
-use quorumscope_core::protocols::hybrid::Hybrid;
-use quorumscope_core::protocols::pbft::Pbft;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::record::{AnyHard, AnyMessage, NodeStatus, Role};
 use quorumscope_core::replica::Bundle;
-use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
-use quorumscope_core::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, Span, Term, Time};
+use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, Now, Span, Term};
 
 use super::coverage::Coverage;
-use super::setup::MachineSetup;
 use super::subject::{Asks, Subject};
 use crate::adversary::{Deceive, Means, Memory, Trick};
-use crate::check::early::{Committed, Name};
-use crate::check::{ByzantineChecks, Checks, RaftChecks, Standing};
-use crate::view::Violation;
+use crate::check::Checks;
 
 /// A protocol that is one of the list.
-trait Listed: Subject<Checks: Into<AnyChecks>> {
+trait Listed: Subject {
     /// Its message; `None` for one of another protocol, which no node of its cluster sends.
     fn own(message: AnyMessage) -> Option<Self::Message>;
 
@@ -101,118 +87,6 @@ fn with_own<P: Listed, T>(
 ) -> T {
     let memory = &Recalled(means.memory, PhantomData::<P>);
     make(&mut Means { config, plan: means.plan, me: means.me, rng: means.rng, memory })
-}
-
-/// Any checkers.
-#[derive(Clone, Debug)]
-pub(crate) enum AnyChecks {
-    Raft(Box<RaftChecks>),
-    Byzantine(Box<ByzantineChecks>),
-}
-
-impl From<RaftChecks> for AnyChecks {
-    fn from(checks: RaftChecks) -> Self {
-        Self::Raft(Box::new(checks))
-    }
-}
-
-impl From<ByzantineChecks> for AnyChecks {
-    fn from(checks: ByzantineChecks) -> Self {
-        Self::Byzantine(Box::new(checks))
-    }
-}
-
-/// Asks whichever checkers they are.
-macro_rules! checks {
-    ($self:ident, $checks:ident => $do:expr) => {
-        match $self {
-            AnyChecks::Raft($checks) => $do,
-            AnyChecks::Byzantine($checks) => $do,
-        }
-    };
-}
-
-impl Committed for AnyChecks {
-    fn name_at(&self, index: LogIndex) -> Option<Name> {
-        checks!(self, checks => checks.name_at(index))
-    }
-
-    fn through(&self) -> LogIndex {
-        checks!(self, checks => checks.through())
-    }
-
-    fn holds(&self, name: Name) -> bool {
-        checks!(self, checks => checks.holds(name))
-    }
-}
-
-impl Checks for AnyChecks {
-    fn asked(&mut self, proposal: &Proposal) {
-        checks!(self, checks => checks.asked(proposal));
-    }
-
-    fn log_changed(&mut self, seen: &Standing<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        checks!(self, checks => checks.log_changed(seen, truncate, append));
-    }
-
-    fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log) {
-        checks!(self, checks => checks.status_changed(at, node, role, term, log));
-    }
-
-    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
-        checks!(self, checks => checks.commit_changed(at, node, commit, log));
-    }
-
-    fn durable<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>, from: LogIndex) {
-        checks!(self, checks => checks.durable(at, node, image, from));
-    }
-
-    fn crashed<H: Hard>(&mut self, at: Time, node: NodeId, image: &DiskImage<H>) {
-        checks!(self, checks => checks.crashed(at, node, image));
-    }
-
-    fn store_lost(&mut self, node: NodeId) {
-        checks!(self, checks => checks.store_lost(node));
-    }
-
-    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
-        checks!(self, checks => checks.applied(at, node, entry));
-    }
-
-    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
-        checks!(self, checks => checks.state(at, node, index, state));
-    }
-
-    fn edge(
-        &mut self,
-        at: Time,
-        node: NodeId,
-        through: LogIndex,
-        state: &Sessions<AnyMachine>,
-        empty: impl FnOnce() -> Sessions<AnyMachine>,
-    ) {
-        checks!(self, checks => checks.edge(at, node, through, state, empty));
-    }
-
-    fn given(&mut self, committed: &[Arc<Entry>]) {
-        checks!(self, checks => checks.given(committed));
-    }
-
-    fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
-        checks!(self, checks => checks.decided_entry(index))
-    }
-
-    fn has_news(&self) -> bool {
-        checks!(self, checks => checks.has_news())
-    }
-
-    fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
-        checks!(self, checks => checks.take_decided())
-    }
-
-    fn take_findings(&mut self) -> Vec<Violation> {
-        checks!(self, checks => checks.take_findings())
-    }
 }
 
 /// Makes one protocol of those that are listed: the name of the variant, in messages and hard states too, and the type.
@@ -299,8 +173,6 @@ macro_rules! one_of {
         }
 
         impl Subject for AnyProtocol {
-            type Checks = AnyChecks;
-
             fn name(config: &AnyConfig) -> &'static str {
                 match config {
                     $(AnyConfig::$name(config) => <$protocol>::name(config),)+
@@ -313,15 +185,15 @@ macro_rules! one_of {
                 }
             }
 
-            fn checks(config: &AnyConfig) -> AnyChecks {
+            fn checks(config: &AnyConfig) -> Box<dyn Checks> {
                 match config {
-                    $(AnyConfig::$name(config) => <$protocol>::checks(config).into(),)+
+                    $(AnyConfig::$name(config) => <$protocol>::checks(config),)+
                 }
             }
 
-            fn machine(config: &AnyConfig, setup: MachineSetup) -> Sessions<AnyMachine> {
+            fn rules(config: &AnyConfig) -> Switches {
                 match config {
-                    $(AnyConfig::$name(config) => <$protocol>::machine(config, setup),)+
+                    $(AnyConfig::$name(config) => <$protocol as Subject>::rules(config),)+
                 }
             }
 
@@ -343,9 +215,9 @@ macro_rules! one_of {
                 }
             }
 
-            fn standing(&self) -> (Role, Term) {
+            fn role_and_term(&self) -> (Role, Term) {
                 match self {
-                    $(Self::$name(protocol) => protocol.standing(),)+
+                    $(Self::$name(protocol) => protocol.role_and_term(),)+
                 }
             }
 
@@ -428,9 +300,10 @@ macro_rules! one_of {
     };
 }
 
-one_of! {
-    Raft: Raft<Switches>,
-    Pbft: Epochs<Pbft<Switches>>,
-    HotStuff: Epochs<HotStuff<Switches>>,
-    Hybrid: Epochs<Hybrid<Switches>>,
+macro_rules! all_protocols {
+    ($($variant:ident $module:ident,)+) => {
+        one_of! { $($variant: crate::protocols::$module::subject::Node),+ }
+    };
 }
+
+quorumscope_core::with_protocols!(all_protocols);

@@ -193,8 +193,8 @@ impl<P: Subject> World<P> {
             self.coverage.replaced += promoted.filter(replaces).count() as u64;
         }
         self.coverage.joint += u64::from(now.is_joint());
-        let leaders = self.nodes.iter().filter(|node| node.standing.0 == Role::Leader);
-        let leader = leaders.max_by_key(|node| node.standing.1).map(|node| node.id);
+        let leaders = self.nodes.iter().filter(|node| node.role_and_term.0 == Role::Leader);
+        let leader = leaders.max_by_key(|node| node.role_and_term.1).map(|node| node.id);
         let leaves = leader.filter(|leader| before.voters.contains(leader) && !now.voters.contains(leader));
         self.coverage.leaders_removed += u64::from(leaves.is_some());
     }

@@ -12,20 +12,30 @@ macro_rules! counters {
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $($(#[$doc])* pub $field: u64,)*
+            /// Lies, indexed by [`Trick`].
+            pub lies: [u64; Trick::ALL.len()],
         }
 
         impl Coverage {
             /// The names of all counters, in a fixed order.
-            pub const NAMES: &'static [&'static str] = &[$($name),*];
+            pub const NAMES: &'static [&'static str] = &{
+                const OWN: &[&str] = &[$($name),*];
+                let mut names = [""; OWN.len() + Trick::ALL.len()];
+                let (own, lies) = names.split_at_mut(OWN.len());
+                own.copy_from_slice(OWN);
+                lies.copy_from_slice(&Trick::COUNTERS);
+                names
+            };
 
             /// All counters with their names, in a fixed order.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
-                [$(($name, self.$field),)*].into_iter()
+                Self::NAMES.iter().copied().zip([$(self.$field),*].into_iter().chain(self.lies))
             }
 
             /// Adds the counters of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$field += other.$field;)*
+                self.lies.iter_mut().zip(other.lies).for_each(|(own, other)| *own += other);
             }
         }
     };
@@ -234,84 +244,11 @@ counters! {
     replies_believed = "results believed by equal replies",
     /// Nodes that began to lie.
     liars = "liars",
-    /// Messages of the second copies of twins.
-    twins = "lies: twins",
-    /// Messages kept from some.
-    withheld = "lies: withhold",
-    /// Messages that a liar delayed.
-    delayed = "lies: delay",
-    /// Messages that a liar said again long after.
-    replayed = "lies: replay",
-    /// Messages signed for another cluster.
-    elsewhere = "lies: other-cluster",
-    /// Messages with flipped bytes.
-    corrupted = "lies: corrupt",
-    /// Messages that a liar repeated.
-    repeated = "lies: repeat",
-    /// Messages that a silent liar never said.
-    silenced = "lies: silent",
-    /// Requests of a client that a liar did not take.
-    censored = "lies: censor",
-    /// Views far ahead.
-    inflated = "lies: inflate",
-    /// Certificates with made-up signatures.
-    made_up = "lies: forge",
-    /// Clients told something else than came out.
-    false_replies = "lies: false-reply",
-    /// View changes that said nothing of what was prepared.
-    hidden = "lies: hide-prepared",
-    /// New views that did not follow.
-    false_new_views = "lies: false-new-view",
-    /// Alarms without a threat.
-    false_alarms = "lies: false-alarm",
-    /// Blocks on a wrong parent.
-    bad_parents = "lies: bad-parent",
-    /// Second votes in one view.
-    second_votes = "lies: vote-twice",
-    /// Votes for whatever was proposed.
-    blind_votes = "lies: vote-all",
-    /// Blocks that followed nothing, with made-up signatures.
-    forged_rivals = "lies: forge-rival",
-    /// Blocks that followed nothing, with one signature several times.
-    thrice_signed = "lies: sign-thrice",
-    /// Old certificates under later views.
-    renamed = "lies: rename",
-    /// Blocks from the beginning of time.
-    false_times = "lies: false-time",
-    /// Openings without stop statements.
-    false_openings = "lies: false-opening",
-    /// Ends of PBFT that were none.
-    false_ends = "lies: false-end",
 }
 
 impl Coverage {
-    /// A liar did a trick.
+    /// Counts one lie.
     pub(crate) fn lied(&mut self, trick: Trick) {
-        *match trick {
-            Trick::Twins => &mut self.twins,
-            Trick::Withhold => &mut self.withheld,
-            Trick::Delay => &mut self.delayed,
-            Trick::Replay => &mut self.replayed,
-            Trick::OtherCluster => &mut self.elsewhere,
-            Trick::Corrupt => &mut self.corrupted,
-            Trick::Repeat => &mut self.repeated,
-            Trick::Silent => &mut self.silenced,
-            Trick::Censor => &mut self.censored,
-            Trick::Inflate => &mut self.inflated,
-            Trick::Forge => &mut self.made_up,
-            Trick::FalseReply => &mut self.false_replies,
-            Trick::HidePrepared => &mut self.hidden,
-            Trick::FalseNewView => &mut self.false_new_views,
-            Trick::FalseAlarm => &mut self.false_alarms,
-            Trick::BadParent => &mut self.bad_parents,
-            Trick::VoteTwice => &mut self.second_votes,
-            Trick::VoteAll => &mut self.blind_votes,
-            Trick::ForgeRival => &mut self.forged_rivals,
-            Trick::SignThrice => &mut self.thrice_signed,
-            Trick::Rename => &mut self.renamed,
-            Trick::FalseTime => &mut self.false_times,
-            Trick::FalseOpening => &mut self.false_openings,
-            Trick::FalseEnd => &mut self.false_ends,
-        } += 1;
+        self.lies[trick as usize] += 1;
     }
 }

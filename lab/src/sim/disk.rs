@@ -42,6 +42,8 @@ pub(crate) struct Disk<H> {
     pub(crate) durable: Option<Ticket>,
     /// Whether a hard state was ever written durably.
     pub(crate) has_hard: bool,
+    /// Hard states that became durable and that the checkers have not seen yet.
+    pub(crate) synced: Vec<H>,
 }
 
 /// What a completed sync made durable.
@@ -59,7 +61,17 @@ impl<H: Hard> Disk<H> {
     pub(crate) fn new(image: DiskImage<H>, latency: (Span, Span)) -> Self {
         let image = Arc::new(image);
         let (since, due) = (Time(0), Time(0));
-        Self { image, pending: VecDeque::new(), syncing: 0, since, due, latency, durable: None, has_hard: false }
+        Self {
+            image,
+            pending: VecDeque::new(),
+            syncing: 0,
+            since,
+            due,
+            latency,
+            durable: None,
+            has_hard: false,
+            synced: Vec::new(),
+        }
     }
 
     /// Queues a write.
@@ -108,6 +120,7 @@ impl<H: Hard> Disk<H> {
         let image = Arc::make_mut(&mut self.image);
         for Pending { mut write, began } in self.pending.drain(..count) {
             let has_hard = write.hard.is_some();
+            self.synced.extend(write.hard.clone());
             let compacted = write.compact.map(|compact| compact.index.next());
             let from = lowest_changed(&write).into_iter().chain(compacted).min();
             if let Err(gap) = image.take(&mut write) {

@@ -129,7 +129,7 @@ impl<P: Subject> World<P> {
     ) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_liar())?;
         node.protocol.as_mut()?.step(node.clock.read(self.now), input, effects);
-        self.watch_standing(index);
+        self.watch_role(index);
         if let Some((through, results)) = self.execute(index, first, effects) {
             return Some(Input::Applied { through, results });
         }
@@ -236,7 +236,7 @@ impl<P: Subject> World<P> {
             self.halt(index, first, "a read waits until its index is applied");
             return false;
         }
-        let observes = node.standing.0 == Role::Observer;
+        let observes = node.role_and_term.0 == Role::Observer;
         match how {
             ReadHow::Index => {
                 self.coverage.index_reads += 1;
@@ -302,7 +302,7 @@ impl<P: Subject> World<P> {
             return false;
         }
         let image = Arc::clone(&node.disk.image);
-        let observes = node.standing.0 == Role::Observer;
+        let observes = node.role_and_term.0 == Role::Observer;
         let partial = node.machine.subscription().is_some();
         let mut digest = Chain::new();
         for entry in image.entries(from, through) {

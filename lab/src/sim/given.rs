@@ -21,7 +21,6 @@ use super::execute::tag;
 use super::setup::NodeSetup;
 use super::subject::Subject;
 use super::world::World;
-use crate::check::Checks as _;
 
 /// Most entries that a log begins with: longer ones are written by a run.
 pub const MAX_GIVEN: usize = 1_000;

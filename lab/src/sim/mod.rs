@@ -6,7 +6,6 @@
 //! give the same run, recorded or not, natively and in wasm. Cloning one forks
 //! it. No I/O, no threads, no clocks. Read `world` next.
 
-#[cfg(any(test, feature = "one-world"))]
 mod any_subject;
 mod client;
 mod clock;
@@ -43,18 +42,10 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft;
-#[cfg(not(feature = "one-world"))]
-use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
-#[cfg(not(feature = "one-world"))]
-use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::record::{Command, NodeStatus, Record};
-use quorumscope_core::replica::epoch::Epochs;
-use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time};
 
-#[cfg(any(test, feature = "one-world"))]
 use any_subject::{AnyConfig, AnyProtocol};
 pub(crate) use client::{see_asked, see_heard};
 pub use clock::TRUE_RATE_PPM;
@@ -68,7 +59,7 @@ pub use given::{Impossible, MAX_GIVEN};
 pub(crate) use network::choose_copy;
 pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, ProtocolSetup, Setup, SetupError, Workload};
 pub use standing::Standing;
-pub(crate) use subject::Subject;
+pub(crate) use subject::{Asks, Replica, Subject};
 pub(crate) use transit::Passing;
 use trust::Trust;
 pub(crate) use trust::signers_of;
@@ -76,7 +67,6 @@ pub(crate) use watch::MAX_VIOLATIONS;
 pub(crate) use world::CLUSTER;
 use world::World;
 
-use crate::check::Checks as _;
 use crate::check::linearizable::History;
 use crate::view::{Liveness, OperationView, View, Violation};
 
@@ -84,18 +74,11 @@ use crate::view::{Liveness, OperationView, View, Violation};
 #[derive(Clone)]
 pub struct Simulation(Inner);
 
-/// A world for each protocol, or one for all of them (`any_subject`).
+/// One world runs all protocols. Raft's steps are so cheap that the dispatch shows, so it also has a world of its own.
 #[derive(Clone)]
 enum Inner {
     #[cfg(not(feature = "one-world"))]
-    Raft(Box<World<Raft<Switches>>>),
-    #[cfg(not(feature = "one-world"))]
-    Pbft(Box<World<Epochs<Pbft<Switches>>>>),
-    #[cfg(not(feature = "one-world"))]
-    HotStuff(Box<World<Epochs<HotStuff<Switches>>>>),
-    #[cfg(not(feature = "one-world"))]
-    Hybrid(Box<World<Epochs<Hybrid<Switches>>>>),
-    #[cfg(any(test, feature = "one-world"))]
+    Raft(Box<World<crate::protocols::raft::subject::Node>>),
     Any(Box<World<AnyProtocol>>),
 }
 
@@ -128,36 +111,27 @@ pub struct NodeFace<'a> {
     pub snapshot: LogIndex,
 }
 
-/// What a world is made of, once its setup is valid.
-enum Start {
-    Raft(raft::Config<Switches>),
-    Pbft(pbft::Config<Switches>, Trust),
-    HotStuff(hotstuff::Config<Switches>, Trust),
-    Hybrid(hybrid::Config<Switches>, Trust),
-}
-
-impl Start {
-    fn of(setup: &Setup) -> Result<Self, SetupError> {
-        setup.validate()?;
-        Ok(match setup.protocol.clone() {
-            ProtocolSetup::Raft(config) => Self::Raft(config),
-            ProtocolSetup::Pbft(settings, rules) => {
-                let trust = Trust::new(setup, settings.cluster);
-                Self::Pbft(pbft::Config::new(settings, rules, trust.signers())?, trust)
-            }
-            ProtocolSetup::HotStuff(voters, settings, rules) => {
-                let trust = Trust::new(setup, CLUSTER);
-                let config =
-                    hotstuff::Config { settings, ..hotstuff::Config::new(CLUSTER, voters, trust.signers(), rules) };
-                config.validate()?;
-                Self::HotStuff(config, trust)
-            }
-            ProtocolSetup::Hybrid(settings, rules) => {
-                let trust = Trust::new(setup, settings.bft.cluster);
-                Self::Hybrid(hybrid::Config::new(settings, rules, trust.signers())?, trust)
-            }
-        })
-    }
+/// Validates a setup. Returns the protocol's configuration, and the keys if its nodes sign.
+fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Trust>), SetupError> {
+    setup.validate()?;
+    Ok(match setup.protocol.clone() {
+        ProtocolSetup::Raft(config) => (AnyConfig::Raft(config), None),
+        ProtocolSetup::Pbft(settings, rules) => {
+            let trust = Trust::new(setup, settings.cluster);
+            (AnyConfig::Pbft(pbft::Config::new(settings, rules, trust.signers())?), Some(trust))
+        }
+        ProtocolSetup::HotStuff(voters, settings, rules) => {
+            let trust = Trust::new(setup, CLUSTER);
+            let config =
+                hotstuff::Config { settings, ..hotstuff::Config::new(CLUSTER, voters, trust.signers(), rules) };
+            config.validate()?;
+            (AnyConfig::HotStuff(config), Some(trust))
+        }
+        ProtocolSetup::Hybrid(settings, rules) => {
+            let trust = Trust::new(setup, settings.bft.cluster);
+            (AnyConfig::Hybrid(hybrid::Config::new(settings, rules, trust.signers())?), Some(trust))
+        }
+    })
 }
 
 /// Does one thing to whichever world it is.
@@ -166,13 +140,6 @@ macro_rules! world {
         match &$self.0 {
             #[cfg(not(feature = "one-world"))]
             Inner::Raft($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::Pbft($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::HotStuff($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::Hybrid($world) => $do,
-            #[cfg(any(test, feature = "one-world"))]
             Inner::Any($world) => $do,
         }
     };
@@ -180,13 +147,6 @@ macro_rules! world {
         match &mut $self.0 {
             #[cfg(not(feature = "one-world"))]
             Inner::Raft($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::Pbft($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::HotStuff($world) => $do,
-            #[cfg(not(feature = "one-world"))]
-            Inner::Hybrid($world) => $do,
-            #[cfg(any(test, feature = "one-world"))]
             Inner::Any($world) => $do,
         }
     };
@@ -197,37 +157,19 @@ impl Simulation {
     ///
     /// # Errors
     /// The first thing in the setup that cannot run.
-    #[cfg(not(feature = "one-world"))]
     pub fn new(setup: Setup) -> Result<Self, SetupError> {
-        Ok(Self(match Start::of(&setup)? {
-            Start::Raft(config) => Inner::Raft(Box::new(World::new(config, setup, None))),
-            Start::Pbft(config, trust) => Inner::Pbft(Box::new(World::new(config, setup, Some(trust)))),
-            Start::HotStuff(config, trust) => Inner::HotStuff(Box::new(World::new(config, setup, Some(trust)))),
-            Start::Hybrid(config, trust) => Inner::Hybrid(Box::new(World::new(config, setup, Some(trust)))),
-        }))
-    }
-
-    /// A run at time 0. It records until it is told not to.
-    ///
-    /// # Errors
-    /// The first thing in the setup that cannot run.
-    #[cfg(feature = "one-world")]
-    pub fn new(setup: Setup) -> Result<Self, SetupError> {
-        Self::in_one_world(setup)
+        let (config, trust) = configure(&setup)?;
+        #[cfg(not(feature = "one-world"))]
+        if let AnyConfig::Raft(config) = config {
+            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, trust)))));
+        }
+        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
     }
 
     /// The same run in the world of all protocols.
-    ///
-    /// # Errors
-    /// The first thing in the setup that cannot run.
-    #[cfg(any(test, feature = "one-world"))]
+    #[cfg(all(test, not(feature = "one-world")))]
     pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
-        let (config, trust) = match Start::of(&setup)? {
-            Start::Raft(config) => (AnyConfig::Raft(config), None),
-            Start::Pbft(config, trust) => (AnyConfig::Pbft(config), Some(trust)),
-            Start::HotStuff(config, trust) => (AnyConfig::HotStuff(config), Some(trust)),
-            Start::Hybrid(config, trust) => (AnyConfig::Hybrid(config), Some(trust)),
-        };
+        let (config, trust) = configure(&setup)?;
         Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
     }
 

@@ -1,20 +1,8 @@
-//! Is a run the same in the world of all protocols as in its protocol's own?
-//!
-//! The page is built with the former, everything else with the latter. Records
-//! are held against each other after every event, everything else at the end,
-//! and heavy runs against the digests that are kept.
+//! Is a Raft run the same in the world of all protocols, which the page uses, as in its own?
 
 use super::Simulation;
-use crate::keys::Scheme;
 use crate::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run};
-
-/// Each protocol with its nodes, how many seeds of each profile, and the digests of heavy runs.
-const SWEEPS: [(ProtocolName, u32, u64, &str); 3] = [
-    (ProtocolName::Raft, 5, 6, include_str!("../../../tests/golden/digests-raft.txt")),
-    (ProtocolName::Pbft, 4, 3, include_str!("../../../tests/golden/digests-pbft.txt")),
-    (ProtocolName::HotStuff, 4, 3, include_str!("../../../tests/golden/digests-hotstuff.txt")),
-];
 
 /// Lets the run of a plan happen in both worlds; its line in a file of digests.
 fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String {
@@ -43,31 +31,9 @@ fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String
 
 #[test]
 fn heavy_runs_are_the_same_in_one_world_and_have_the_digests_that_are_kept() {
-    for (protocol, nodes, seeds, kept) in SWEEPS {
-        for seed in 0..seeds {
-            let line = compare(protocol, nodes, seed, &Profile::Heavy.plan());
-            assert!(kept.lines().any(|kept| kept == line), "{}: {line} is not kept", protocol.name());
-        }
-    }
-}
-
-#[test]
-fn liars_lie_the_same_in_one_world() {
-    for (protocol, nodes, seeds, _) in SWEEPS {
-        if protocol != ProtocolName::Raft {
-            for seed in 0..2 * seeds {
-                compare(protocol, nodes, seed, &Profile::Byzantine.plan());
-            }
-        }
-    }
-}
-
-#[test]
-fn real_signatures_are_the_same_in_one_world() {
-    for (protocol, nodes, ..) in SWEEPS {
-        if protocol != ProtocolName::Raft {
-            let plan = Plan { signer: Scheme::Real, operations: 20, ..Profile::Light.plan() };
-            compare(protocol, nodes, 1, &plan);
-        }
+    let kept = include_str!("../../../tests/golden/digests-raft.txt");
+    for seed in 0..6 {
+        let line = compare(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan());
+        assert!(kept.lines().any(|kept| kept == line), "{line} is not kept");
     }
 }

@@ -7,20 +7,17 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::hotstuff::{self, HotStuff};
-use quorumscope_core::protocols::hybrid::{self, Hybrid, rounds};
-use quorumscope_core::protocols::pbft::{self, Pbft};
-use quorumscope_core::protocols::raft::{self, HardState, Message, Raft};
+use quorumscope_core::protocols::raft;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Role;
-use quorumscope_core::replica::epoch::{Epochs, Instance as _, Seen};
+use quorumscope_core::replica::epoch::{Epochs, Instance, Seen};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::coverage::Coverage;
 use super::setup::MachineSetup;
 use crate::adversary::Deceive;
-use crate::check::{ByzantineChecks, Checks, RaftChecks};
+use crate::check::{ByzantineChecks, Checks};
 
 /// Whom a client asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,33 +32,41 @@ pub(crate) enum Asks {
 
 /// A protocol that the laboratory can observe.
 pub(crate) trait Subject: Deceive {
-    /// What is checked of it.
-    type Checks: Checks;
-
     /// Its name in records.
     fn name(config: &Self::Config) -> &'static str;
 
     /// Whom its clients ask.
-    fn asks(config: &Self::Config) -> Asks;
+    fn asks(_config: &Self::Config) -> Asks {
+        Asks::Believed
+    }
 
     /// Its checkers, before anything happened.
-    fn checks(config: &Self::Config) -> Self::Checks;
+    fn checks(config: &Self::Config) -> Box<dyn Checks>;
+
+    /// The rules that are on.
+    fn rules(config: &Self::Config) -> Switches;
 
     /// The machine that its log drives.
-    fn machine(config: &Self::Config, machine: MachineSetup) -> Sessions<AnyMachine>;
+    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
+        machine(Self::rules(config), setup)
+    }
 
     /// Who votes at first.
     fn voters(config: &Self::Config) -> &[NodeId];
 
     /// Whose turn it is among these to lead in a view, where that is settled beforehand.
-    fn primary(config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId>;
+    fn primary(_config: &Self::Config, _voters: &[NodeId], _view: Term) -> Option<NodeId> {
+        None
+    }
 
     /// Its epoch, where an operator's signed request changes who votes; `None` where a change is no request, or voters
     /// stay.
-    fn epoch(&self) -> Option<u64>;
+    fn epoch(&self) -> Option<u64> {
+        None
+    }
 
     /// Its role and term.
-    fn standing(&self) -> (Role, Term);
+    fn role_and_term(&self) -> (Role, Term);
 
     /// Highest index that it believes committed.
     fn commit(&self) -> LogIndex;
@@ -106,239 +111,76 @@ fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
     if rules.on(Rule::SnapshotCarriesSessions) { machine } else { machine.without_sessions_in_snapshots() }
 }
 
-impl Subject for Raft<Switches> {
-    type Checks = RaftChecks;
+/// What the simulator needs from a Byzantine protocol. [`Epochs`] around it is a [`Subject`].
+pub(crate) trait Replica: Instance + Deceive {
+    /// The protocol's name in records.
+    const NAME: &str;
+    /// Which replicas a client sends its requests to.
+    const ASKS: Asks;
 
-    fn name(_config: &Self::Config) -> &'static str {
-        "raft"
+    /// The rules that are on.
+    fn rules(config: &Self::Config) -> Switches;
+
+    /// The number that selects the leader of a view.
+    fn turn(view: Term) -> Term {
+        view
     }
 
-    fn asks(_config: &Self::Config) -> Asks {
-        Asks::Believed
-    }
+    /// The replica's role and view, and its log.
+    fn observe(&self) -> ((Role, Term), &Log);
 
-    fn checks(config: &Self::Config) -> Self::Checks {
-        RaftChecks::new(&config.voters)
-    }
-
-    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        machine(config.rules, setup)
-    }
-
-    fn voters(config: &Self::Config) -> &[NodeId] {
-        &config.voters
-    }
-
-    fn primary(_config: &Self::Config, _voters: &[NodeId], _view: Term) -> Option<NodeId> {
-        None // Whoever is elected.
-    }
-
-    fn epoch(&self) -> Option<u64> {
-        None
-    }
-
-    fn standing(&self) -> (Role, Term) {
-        (self.role(), self.current_term())
-    }
-
-    fn commit(&self) -> LogIndex {
-        self.commit_index()
-    }
-
-    fn log(&self) -> &Log {
-        self.log()
-    }
-
-    fn members(&self) -> Option<&Membership> {
-        Some(self.membership())
-    }
-
-    fn count_sent(&self, message: &Message, config: &Self::Config, coverage: &mut Coverage) {
-        coverage.sent(message, self.log(), config);
-    }
-
-    fn own_config(settings: &raft::Config<Switches>) -> Option<Self::Config> {
-        Some(settings.clone())
-    }
-
-    fn given(current_term: Term, voted_for: Option<NodeId>) -> Option<HardState> {
-        Some(HardState { current_term, voted_for })
-    }
+    /// Whether the message carries a chunk of a snapshot.
+    fn is_chunk(message: &Self::Message) -> bool;
 }
 
-impl Subject for Epochs<Pbft<Switches>> {
-    type Checks = ByzantineChecks;
-
+impl<P: Replica> Subject for Epochs<P> {
     fn name(_config: &Self::Config) -> &'static str {
-        "pbft"
+        P::NAME
     }
 
     fn asks(_config: &Self::Config) -> Asks {
-        Asks::Primary
+        P::ASKS
     }
 
-    fn checks(_config: &Self::Config) -> Self::Checks {
-        ByzantineChecks::default()
+    fn checks(_config: &Self::Config) -> Box<dyn Checks> {
+        Box::<ByzantineChecks>::default()
     }
 
-    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        machine(config.rules, setup)
+    fn rules(config: &Self::Config) -> Switches {
+        P::rules(config)
     }
 
     fn voters(config: &Self::Config) -> &[NodeId] {
-        &config.settings.voters
+        P::first_voters(config)
     }
 
     fn primary(_config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId> {
-        Byzantine::of(voters, false).in_turn(view)
+        Byzantine::of(voters, false).in_turn(P::turn(view))
     }
 
     fn epoch(&self) -> Option<u64> {
         Some(self.epoch())
     }
 
-    fn standing(&self) -> (Role, Term) {
-        (self.instance().role(), self.instance().term())
+    fn role_and_term(&self) -> (Role, Term) {
+        self.instance().observe().0
     }
 
     fn commit(&self) -> LogIndex {
-        self.instance().log().last_index()
+        self.log().last_index()
     }
 
     fn log(&self) -> &Log {
-        self.instance().log()
+        self.instance().observe().1
     }
 
     fn members(&self) -> Option<&Membership> {
         Some(Epochs::members(self))
     }
 
-    fn count_sent(&self, message: &pbft::Message, _config: &Self::Config, coverage: &mut Coverage) {
-        let is_part = match Pbft::<Switches>::see(message) {
-            Seen::Own(message) | Seen::Later(_, message) => matches!(message, pbft::Message::Chunk(_)),
-            Seen::Epoch(_) => false,
-        };
-        coverage.snapshot_parts += u64::from(is_part);
+    fn count_sent(&self, message: &Self::Message, _config: &Self::Config, coverage: &mut Coverage) {
+        if let Seen::Own(message) | Seen::Later(_, message) = P::see(message) {
+            coverage.snapshot_parts += u64::from(P::is_chunk(message));
+        }
     }
-}
-
-impl Subject for Epochs<HotStuff<Switches>> {
-    type Checks = ByzantineChecks;
-
-    fn name(_config: &Self::Config) -> &'static str {
-        "hotstuff"
-    }
-
-    fn asks(_config: &Self::Config) -> Asks {
-        Asks::All
-    }
-
-    fn checks(_config: &Self::Config) -> Self::Checks {
-        ByzantineChecks::default()
-    }
-
-    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        machine(config.rules, setup)
-    }
-
-    fn voters(config: &Self::Config) -> &[NodeId] {
-        &config.voters
-    }
-
-    fn primary(_config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId> {
-        Byzantine::of(voters, false).in_turn(view)
-    }
-
-    fn epoch(&self) -> Option<u64> {
-        Some(self.epoch())
-    }
-
-    fn standing(&self) -> (Role, Term) {
-        (self.instance().role(), self.instance().term())
-    }
-
-    fn commit(&self) -> LogIndex {
-        self.instance().log().last_index()
-    }
-
-    fn log(&self) -> &Log {
-        self.instance().log()
-    }
-
-    fn members(&self) -> Option<&Membership> {
-        Some(Epochs::members(self))
-    }
-
-    fn count_sent(&self, message: &hotstuff::Message, _config: &Self::Config, coverage: &mut Coverage) {
-        let is_part = match HotStuff::<Switches>::see(message) {
-            Seen::Own(message) | Seen::Later(_, message) => matches!(message, hotstuff::Message::Chunk(_)),
-            Seen::Epoch(_) => false,
-        };
-        coverage.snapshot_parts += u64::from(is_part);
-    }
-}
-
-impl Subject for Epochs<Hybrid<Switches>> {
-    type Checks = ByzantineChecks;
-
-    fn name(_config: &Self::Config) -> &'static str {
-        "hybrid"
-    }
-
-    fn asks(_config: &Self::Config) -> Asks {
-        Asks::Primary
-    }
-
-    fn checks(_config: &Self::Config) -> Self::Checks {
-        ByzantineChecks::default()
-    }
-
-    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        machine(config.rules, setup)
-    }
-
-    fn voters(config: &Self::Config) -> &[NodeId] {
-        &config.settings.bft.voters
-    }
-
-    /// Leaders of the two rounds and primaries of PBFT take turns alike.
-    fn primary(_config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId> {
-        Byzantine::of(voters, false).in_turn(view.within_instance())
-    }
-
-    fn epoch(&self) -> Option<u64> {
-        Some(self.epoch())
-    }
-
-    fn standing(&self) -> (Role, Term) {
-        (self.instance().role(), self.instance().term())
-    }
-
-    fn commit(&self) -> LogIndex {
-        self.instance().log().last_index()
-    }
-
-    fn log(&self) -> &Log {
-        self.instance().log()
-    }
-
-    fn members(&self) -> Option<&Membership> {
-        Some(Epochs::members(self))
-    }
-
-    fn count_sent(&self, message: &hybrid::Message, _config: &Self::Config, coverage: &mut Coverage) {
-        let is_part = match Hybrid::<Switches>::see(message) {
-            Seen::Own(message) | Seen::Later(_, message) => is_chunk(message),
-            Seen::Epoch(_) => false,
-        };
-        coverage.snapshot_parts += u64::from(is_part);
-    }
-}
-
-fn is_chunk(message: &hybrid::Message) -> bool {
-    let message = if let hybrid::Message::Later { message, .. } = message { message } else { message };
-    matches!(
-        message,
-        hybrid::Message::Rounds(rounds::Message::Chunk(_)) | hybrid::Message::Bft(pbft::Message::Chunk(_))
-    )
 }

@@ -194,7 +194,7 @@ impl<P: Subject> World<P> {
             Parcel::Peer(message) => {
                 let Endpoint::Node(from) = from else { return };
                 self.count_order(from, index, number);
-                let before = self.nodes[index].standing.0;
+                let before = self.nodes[index].role_and_term.0;
                 if self.trust.is_none() {
                     // Nobody can lie, and to hand the message through what looks for lies would copy it each time.
                     self.step_node(index, first, Input::Receive { from, message });
@@ -202,7 +202,7 @@ impl<P: Subject> World<P> {
                     self.receive_peer(index, from, message, false, first);
                 }
                 // A message makes a follower campaign only where the leader hands over.
-                let campaigns = self.nodes[index].standing.0 == Role::Candidate;
+                let campaigns = self.nodes[index].role_and_term.0 == Role::Candidate;
                 self.coverage.transfers += u64::from(before == Role::Follower && campaigns);
             }
             Parcel::Request { mut proposal, .. } => {

@@ -18,7 +18,7 @@ use super::subject::Subject;
 use super::world::{Node, World};
 use crate::check::early::{Judged, Name};
 use crate::check::property::NO_HONEST_CONVICTED;
-use crate::check::{Checks as _, Standing, conviction_of_the_honest};
+use crate::check::{AfterStep, Stored, conviction_of_the_honest};
 use crate::view::{ConvictedView, Liveness, Violation};
 
 /// How many violations a run keeps: more of them say nothing new.
@@ -32,16 +32,25 @@ impl<P: Subject> World<P> {
         }
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         let Some(protocol) = &node.protocol else { return };
-        let ((role, term), log) = (protocol.standing(), protocol.log());
+        let ((role, term), log) = (protocol.role_and_term(), protocol.log());
         let leads = role == Role::Leader;
-        let seen = Standing { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
+        let seen = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
         self.checks.log_changed(&seen, write.truncate, &write.append);
     }
 
     /// Writes became durable; from index `from` on the disk's log may be different.
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
+        self.watch_hard_states(index);
         let (Some(node), Some(from)) = (watched(&self.nodes, index, self.checking), from) else { return };
-        self.checks.durable(self.now, node.id, &node.disk.image, from);
+        self.checks.durable(self.now, node.id, Stored::of(&node.disk.image), from);
+    }
+
+    /// Shows the checkers each hard state that became durable: a later write of the same sync may have replaced it.
+    fn watch_hard_states(&mut self, index: usize) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        for hard in node.disk.synced.drain(..).filter(|_| self.checking && node.liar.is_none()) {
+            self.checks.hard_state_durable(self.now, node.id, &hard.into());
+        }
     }
 
     /// A node begins with what is on its disk: nobody took any of it in a term that counts.
@@ -49,9 +58,9 @@ impl<P: Subject> World<P> {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         let Some(protocol) = &node.protocol else { return };
         let (term, log, image) = (Term(0), protocol.log(), &node.disk.image);
-        let seen = Standing { at: self.now, node: node.id, leads: false, term, log, members: None };
+        let seen = AfterStep { at: self.now, node: node.id, leads: false, term, log, members: None };
         self.checks.log_changed(&seen, None, &image.log);
-        self.checks.durable(self.now, node.id, image, LogIndex(1));
+        self.checks.durable(self.now, node.id, Stored::of(image), LogIndex(1));
     }
 
     /// A node applied an entry.
@@ -74,7 +83,7 @@ impl<P: Subject> World<P> {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         if node.machine.subscription().is_some() {
             let empty = || P::machine(&self.config, self.setup.machine);
-            self.checks.edge(self.now, node.id, node.applied, &node.machine, empty);
+            self.checks.edge(self.now, node.id, node.applied, &node.machine, &empty);
         }
     }
 
@@ -85,29 +94,30 @@ impl<P: Subject> World<P> {
     }
 
     /// Counts elections, and tells the checkers where role, term or commit index changed.
-    pub(crate) fn watch_standing(&mut self, index: usize) {
+    pub(crate) fn watch_role(&mut self, index: usize) {
         self.watch_epoch(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(protocol) = &node.protocol else { return };
-        let (standing, commit) = (protocol.standing(), protocol.commit());
+        let (role_and_term, commit) = (protocol.role_and_term(), protocol.commit());
         let looks = self.checking && node.liar.is_none();
-        if standing != node.standing {
+        if role_and_term != node.role_and_term {
             // Within its term a leader steps down for one reason only.
-            let gave_up =
-                node.standing.0 == Role::Leader && standing.0 != Role::Leader && standing.1 == node.standing.1;
+            let gave_up = node.role_and_term.0 == Role::Leader
+                && role_and_term.0 != Role::Leader
+                && role_and_term.1 == node.role_and_term.1;
             self.coverage.quorums_lost += u64::from(gave_up);
-            match standing.0 {
+            match role_and_term.0 {
                 Role::Candidate => self.coverage.elections += 1,
                 Role::Leader => self.coverage.leaders += 1,
                 Role::Follower | Role::PreCandidate | Role::Learner | Role::Observer | Role::Edge => {}
             }
-            node.standing = standing;
+            node.role_and_term = role_and_term;
             if looks {
-                self.checks.status_changed(self.now, node.id, standing.0, standing.1, protocol.log());
+                self.checks.status_changed(self.now, node.id, role_and_term.0, role_and_term.1, protocol.log());
             }
         }
         if commit > node.commit {
-            let ahead = standing.0 == Role::Leader && node.disk.image.last_index() < commit;
+            let ahead = role_and_term.0 == Role::Leader && node.disk.image.last_index() < commit;
             self.coverage.ahead_of_disk += u64::from(ahead);
             node.commit = commit;
             if looks {
@@ -165,8 +175,9 @@ impl<P: Subject> World<P> {
 
     /// A node crashed, and this is left on its disk.
     pub(crate) fn watch_crashed(&mut self, index: usize) {
+        self.watch_hard_states(index);
         if let Some(node) = watched(&self.nodes, index, self.checking) {
-            self.checks.crashed(self.now, node.id, &node.disk.image);
+            self.checks.crashed(self.now, node.id, Stored::of(&node.disk.image));
         }
     }
 
@@ -187,7 +198,7 @@ impl<P: Subject> World<P> {
             self.coverage.commits += 1;
             Arc::make_mut(&mut self.decided).insert(index, term);
             self.recorder.emit(stamp, || Body::Decided { index, term });
-            for judged in self.early.committed(index, &self.checks) {
+            for judged in self.early.committed(index, &*self.checks) {
                 self.judge_early(judged, cause);
             }
         }
@@ -249,7 +260,7 @@ impl<P: Subject> World<P> {
         if !self.checking {
             return;
         }
-        if let Some(judged) = self.early.told(name, index, term, &self.checks) {
+        if let Some(judged) = self.early.told(name, index, term, &*self.checks) {
             self.judge_early(judged, cause);
         }
     }

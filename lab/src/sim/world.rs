@@ -35,6 +35,7 @@ use super::subject::Subject;
 use super::transit::Passing;
 use super::trust::Trust;
 use crate::adversary::Liar;
+use crate::check::Checks;
 use crate::check::early::EarlyAnswers;
 use crate::check::linearizable::History;
 use crate::view::{ConvictedView, Liveness, Violation};
@@ -102,7 +103,7 @@ pub(crate) struct Node<P: Subject> {
     /// Its commit index after its last step.
     pub(crate) commit: LogIndex,
     /// Role and term after its last step.
-    pub(crate) standing: (Role, Term),
+    pub(crate) role_and_term: (Role, Term),
     /// The status that was last recorded.
     pub(crate) recorded: Option<NodeStatus>,
     pub(crate) waiting: VecDeque<Waiting<P::Message>>,
@@ -150,7 +151,7 @@ pub(crate) struct World<P: Subject> {
     pub(crate) early: EarlyAnswers,
     /// Whether the checkers look.
     pub(crate) checking: bool,
-    pub(crate) checks: P::Checks,
+    pub(crate) checks: Box<dyn Checks>,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
@@ -197,7 +198,7 @@ where
             expiry: None,
             convicted: 0,
             commit: LogIndex::ZERO,
-            standing: (Role::Follower, Term(0)),
+            role_and_term: (Role::Follower, Term(0)),
             recorded: None,
             waiting: VecDeque::new(),
             armed: None,
@@ -282,7 +283,7 @@ where
         let now = node.clock.read(self.now);
         let config = node.config.as_ref().unwrap_or(&self.config);
         let protocol = P::recover(config, node.id, &node.disk.image, seed, now);
-        node.standing = protocol.standing();
+        node.role_and_term = protocol.role_and_term();
         node.protocol = Some(protocol);
         (node.machine, node.changed) = (Arc::new(machine), true);
         node.applied = LogIndex::ZERO;

@@ -106,7 +106,7 @@ impl<P: Subject> World<P> {
         let now = clock(self.now, at, nodes);
         let Some((_, copy)) = self.copies.get_mut(at) else { return };
         let spoken = copy.step(now, input);
-        let (_, view) = copy.protocol.standing();
+        let (_, view) = copy.protocol.role_and_term();
         let deadline = copy.deadline();
         let sides = view.0.checked_sub(self.first_view.0).and_then(|place| usize::try_from(place).ok());
         let sides = sides.and_then(|place| self.parting.sides.get(place)).copied().unwrap_or_default();

@@ -1,1 +1,5 @@
 //! What does the laboratory know about HotStuff?
+
+mod lies;
+mod rival;
+pub(crate) mod subject;

@@ -1,1 +1,4 @@
 //! What does the laboratory know about PBFT?
+
+mod lies;
+pub(crate) mod subject;

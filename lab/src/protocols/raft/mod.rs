@@ -1,1 +1,3 @@
 //! What does the laboratory know about Raft?
+
+pub(crate) mod subject;

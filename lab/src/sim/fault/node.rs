@@ -52,7 +52,7 @@ impl<P: Subject> World<P> {
         node.recorded = None;
         node.armed = None;
         node.commit = LogIndex::ZERO;
-        node.standing = (quorumscope_core::record::Role::Follower, Term(0));
+        node.role_and_term = (quorumscope_core::record::Role::Follower, Term(0));
         node.hard = node.disk.has_hard.then(|| node.disk.image.hard.clone());
         let waiting = std::mem::take(&mut node.waiting);
         let deferred = std::mem::take(&mut node.deferred);

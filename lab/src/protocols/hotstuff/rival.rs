@@ -16,8 +16,8 @@ use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::rules::{Rule, Rules as _};
 use quorumscope_core::types::{NodeId, Term, Wall};
 
-use super::Means;
-use super::hotstuff::{Replica, domain, known, vote};
+use super::lies::{Replica, domain, known, vote};
+use crate::adversary::Means;
 
 /// Makes a certificate of a statement.
 type Sign = fn(&mut Means<'_, Replica>, &Statement) -> Certificate;

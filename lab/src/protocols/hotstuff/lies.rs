@@ -16,9 +16,9 @@ use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{ClientId, NodeId, Term};
 
-use super::frame::frame;
 use super::rival;
-use super::{Deceive, Means, Trick};
+use crate::adversary::frame::frame;
+use crate::adversary::{Deceive, Means, Trick};
 
 /// The protocol whose replicas lie here.
 pub(super) type Replica = HotStuff<Switches>;

@@ -21,8 +21,8 @@ use quorumscope_core::replica::{Batch, Checkpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
-use super::frame::frame;
-use super::{Deceive, Means, Trick};
+use crate::adversary::frame::frame;
+use crate::adversary::{Deceive, Means, Trick};
 
 /// The protocol whose replicas lie here.
 type Replica = Hybrid<Switches>;

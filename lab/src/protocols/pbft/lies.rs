@@ -16,8 +16,8 @@ use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, NodeId, Sequence, Term};
 
-use super::frame::frame;
-use super::{Deceive, Means, Trick};
+use crate::adversary::frame::frame;
+use crate::adversary::{Deceive, Means, Trick};
 
 /// The protocol whose replicas lie here.
 type Replica = Pbft<Switches>;
