@@ -12,7 +12,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{
-    ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, ProtocolName, Run, Scenario, UNDECIDED,
+    ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
 };
 use quorumscope_lab::trace::file::{self, Header};
 use quorumscope_lab::trace::voters;
@@ -204,7 +204,7 @@ fn make_report(run: &Run, violations: &[Violation], page: &str) -> Report {
         protocol: scenario.protocol.name(),
         nodes: scenario.nodes.len(),
         spares: if scenario.voters.is_empty() { 0 } else { scenario.nodes.len() - scenario.voters.len() },
-        profile: (scenario.protocol == ProtocolName::Raft).then(|| scenario.raft.profile.name()),
+        profile: scenario.settings.profile(scenario.protocol).map(|profile| profile.name()),
         seed: scenario.seed,
         virtual_ms: report::millis(simulation.now()),
         events: simulation.events(),

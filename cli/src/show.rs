@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
-use quorumscope_lab::scenario::{MessageKind, ProtocolName, is_kind, read_span, unknown};
+use quorumscope_lab::scenario::{ProtocolName, is_kind, read_span, unknown};
 use quorumscope_lab::trace::narrate;
 use quorumscope_lab::trace::why::{self, Explanation};
 use quorumscope_lab::view::Content;
@@ -35,7 +35,7 @@ pub struct Show {
     /// Only messages of this kind, as scenarios name them (heartbeat, request-vote), and what they bring about; may be
     /// given several times
     #[arg(long, value_name = "KIND", value_parser = kind)]
-    kind: Vec<MessageKind>,
+    kind: Vec<&'static str>,
     /// Also tell when messages arrive
     #[arg(long)]
     arrivals: bool,
@@ -53,9 +53,9 @@ fn time(text: &str) -> Result<Time, String> {
     read_span(text).map(|span| Time(span.0))
 }
 
-fn kind(text: &str) -> Result<MessageKind, String> {
-    let known = MessageKind::ALL.map(MessageKind::name);
-    MessageKind::ALL.into_iter().find(|kind| kind.name() == text).ok_or_else(|| unknown("kind of message", text, known))
+fn kind(text: &str) -> Result<&'static str, String> {
+    let known = ProtocolName::all_kinds();
+    known.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("kind of message", text, known))
 }
 
 /// A message: who sends it, to whom, and what it is.
@@ -91,8 +91,8 @@ impl Show {
             return format!("{} holds no records", self.file.display());
         };
         let messages: Vec<Message> = records.values().filter_map(message).collect();
-        let is_there = |kind: &MessageKind| messages.iter().any(|message| is_kind(*kind, &message.content));
-        let kinds = listed(MessageKind::ALL.into_iter().filter(is_there).map(MessageKind::name));
+        let is_there = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
+        let kinds = listed(ProtocolName::all_kinds().into_iter().filter(is_there));
         let (first, last) = (report::millis(first), report::millis(last));
         let file = self.file.display();
         format!("nothing to show: {file} goes from {first} to {last} ms; its kinds of messages: {kinds}")
@@ -151,7 +151,7 @@ impl Show {
         // What a message brings about has its arrival as its cause.
         let cause = || records.get(&record.cause?).filter(|cause| matches!(cause.body, Body::Delivered { .. }));
         let caused = || message_of(records, of_message(cause()?)?);
-        let fits = |message: &Message| self.kind.iter().any(|kind| is_kind(*kind, &message.content));
+        let fits = |message: &Message| self.kind.iter().any(|kind| is_kind(kind, &message.content));
         match message {
             Some(message) => fits(message),
             None => caused().is_some_and(|message| fits(&message)),

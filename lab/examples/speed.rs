@@ -11,9 +11,10 @@
 
 use std::time::Instant;
 
-use quorumscope_core::protocols::raft::{Config, Switches};
+use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
-use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup, Simulation, Workload};
+use quorumscope_lab::protocols::{ProtocolName, Settings};
+use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
 fn main() {
     for (nodes, checking, recording) in [(3, true, false), (5, false, false), (5, true, false), (5, true, true)] {
@@ -24,7 +25,10 @@ fn main() {
             let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(id)) };
             let mut simulation = Simulation::new(Setup {
                 name: "speed".into(),
-                protocol: ProtocolSetup::Raft(Config::new(ids.clone(), Switches::all_on())),
+                protocol: ProtocolName::Raft,
+                settings: Settings::default(),
+                voters: ids.clone(),
+                rules: Switches::all_on(),
                 signer: Default::default(),
                 zones: Vec::new(),
                 nodes: ids,

@@ -8,6 +8,7 @@ pub mod keys;
 pub mod protocols;
 pub mod scenario;
 pub mod sim;
+mod suggest;
 pub mod trace;
 pub mod twins;
 pub mod view;

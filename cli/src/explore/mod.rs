@@ -30,8 +30,7 @@ const MAX_JOBS: u64 = 1_024;
 /// Explore many seeds with generated faults and check every run
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The protocol: raft, pbft, hotstuff or hybrid
-    #[arg(long, value_name = "P")]
+    #[arg(long, value_name = "P", help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
     protocol: String,
     /// How many nodes
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
@@ -51,7 +50,7 @@ pub struct Arguments {
     /// How long each run lasts in virtual time, 30s to 3600s
     #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
     until: String,
-    /// How nodes and clients sign, in all protocols but raft: real (Ed25519), or cheap (tags that nobody in the run can forge)
+    /// How nodes and clients sign, if nodes may lie: real (Ed25519), or cheap (tags that nobody in the run can forge)
     #[arg(long, value_name = "SCHEME", default_value = "cheap")]
     signer: String,
     /// Switch a rule off; may be given several times

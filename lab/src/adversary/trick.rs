@@ -3,7 +3,7 @@
 //! A scenario names them, an exploration draws them, and a counter of each name
 //! says how often it was done.
 
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 
 /// Defines each trick once, with its name in scenario files.
 macro_rules! tricks {

@@ -2,7 +2,7 @@
 //!
 //! These names stand in violations, scenario files and on the page.
 
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 
 /// At most one leader is elected in a term (Raft paper §5.2).
 pub const ELECTION_SAFETY: &str = "Election safety";

@@ -10,7 +10,7 @@ use quorumscope_core::types::{Digest, Time};
 
 use crate::check::linearizable::{self, Verdict};
 use crate::check::property;
-use crate::scenario::{LINEARIZABILITY_BUDGET, ProtocolName, Run, Scenario, ScenarioError};
+use crate::scenario::{LINEARIZABILITY_BUDGET, Run, Scenario, ScenarioError};
 use crate::sim::{Coverage, Standing};
 use crate::view::Violation;
 
@@ -73,7 +73,9 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     run.set_recording(false);
     let (mut at_the_end, mut in_calm) = (Vec::new(), None);
     let calm = run.calm();
-    if calm.deadline() < scenario.until && promises_progress(scenario) {
+    if calm.deadline() < scenario.until
+        && scenario.settings.sweep(scenario.protocol).promises_progress(scenario.network.latency.1)
+    {
         run.run_until(calm.deadline());
         in_calm = Some(run.simulation().standing());
         // Leadership may be on its way from one node to the next at that very instant.
@@ -115,24 +117,13 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     })
 }
 
-/// Whether the papers promise progress here. In Raft election timeouts must be spread wider than a message takes, or
-/// candidates meet again and again (§9.3). Hunts for lost votes choose a narrow spread on purpose.
-fn promises_progress(scenario: &Scenario) -> bool {
-    match scenario.protocol {
-        ProtocolName::Raft => {
-            let (low, high) = scenario.raft.election_timeout;
-            high.0 - low.0 > scenario.network.latency.1.0
-        }
-        ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid => true,
-    }
-}
-
 /// A scenario with a step that cannot be carried out.
 const UNPLAYABLE: &str = "steps can be carried out";
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocols::ProtocolName;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
     use quorumscope_core::protocols::raft::Rule;
 

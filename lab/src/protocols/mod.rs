@@ -6,3 +6,8 @@ pub mod hotstuff;
 pub mod hybrid;
 pub mod pbft;
 pub mod raft;
+
+mod spec;
+
+pub(crate) use spec::{Configure, Field, Spec};
+pub use spec::{Feature, ProtocolName, Settings, is_kind};

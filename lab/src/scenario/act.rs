@@ -9,15 +9,13 @@ use quorumscope_core::few;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::protocols::raft::Message;
-use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
-use quorumscope_core::record::{AnyMessage, Command, Endpoint};
-use quorumscope_core::replica::epoch;
+use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
-use super::document::{Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, Selector, Targets, Which};
+use super::document::{Action, Links, MessageVerb, NodeVerb, Pattern, Selector, Targets, Which};
 use super::select::{Bindings, nodes, resolve};
 use crate::adversary::Trick;
+use crate::protocols::is_kind;
 use crate::sim::{Passing, Simulation};
 use crate::view::{Content, MessageView};
 
@@ -26,7 +24,7 @@ use crate::view::{Content, MessageView};
 pub(super) struct Filter {
     from: Option<Vec<Endpoint>>,
     to: Option<Vec<Endpoint>>,
-    kind: Option<MessageKind>,
+    kind: Option<&'static str>,
 }
 
 impl Filter {
@@ -47,150 +45,6 @@ impl Filter {
     fn means(&self, from: Endpoint, to: Endpoint, content: &Content) -> bool {
         let side = |wanted: &Option<Vec<Endpoint>>, end| wanted.as_ref().is_none_or(|wanted| wanted.contains(&end));
         side(&self.from, from) && side(&self.to, to) && self.kind.is_none_or(|kind| is_kind(kind, content))
-    }
-}
-
-/// Whether a message is of a kind: a heartbeat is an append too.
-#[must_use]
-pub fn is_kind(kind: MessageKind, content: &Content) -> bool {
-    match content {
-        Content::Request { .. } => kind == MessageKind::Request,
-        Content::Answer { .. } => kind == MessageKind::Answer,
-        Content::Peer(AnyMessage::Pbft(message)) => kind == pbft_kind(message),
-        Content::Peer(AnyMessage::HotStuff(message)) => kind == hotstuff_kind(message),
-        Content::Peer(AnyMessage::Hybrid(message)) => is_hybrid(kind, message),
-        Content::Peer(AnyMessage::Raft(message)) => match message {
-            Message::PreVote(_) => kind == MessageKind::PreVote,
-            Message::PreVoteReply(_) => kind == MessageKind::PreVoteReply,
-            Message::RequestVote(_) => kind == MessageKind::RequestVote,
-            Message::RequestVoteReply(_) => kind == MessageKind::RequestVoteReply,
-            Message::AppendEntries(append) => is_append(kind, append.entries.is_empty()),
-            Message::AppendEntriesReply(_) => kind == MessageKind::AppendEntriesReply,
-            Message::InstallSnapshot(_) => kind == MessageKind::InstallSnapshot,
-            Message::InstallSnapshotReply(_) => kind == MessageKind::InstallSnapshotReply,
-            Message::ReadIndex(_) => kind == MessageKind::ReadIndex,
-            Message::ReadIndexReply(_) => kind == MessageKind::ReadIndexReply,
-            Message::TimeoutNow(_) => kind == MessageKind::TimeoutNow,
-            Message::FeedEdge(feed) => is_append(kind, feed.append.entries.is_empty()),
-            Message::Relayed(relayed) => is_append(kind, relayed.append.entries.is_empty()),
-            Message::Relay(_) => kind == MessageKind::Relay,
-        },
-    }
-}
-
-fn pbft_kind(message: &pbft::Message) -> MessageKind {
-    use pbft::Message;
-    match message {
-        Message::Requests(_) => MessageKind::Request,
-        Message::PrePrepare(_) => MessageKind::PrePrepare,
-        Message::Prepare(_) => MessageKind::Prepare,
-        Message::Commit(_) => MessageKind::Commit,
-        Message::Checkpoint(_) => MessageKind::Checkpoint,
-        Message::ViewChange(_) => MessageKind::ViewChange,
-        Message::NewView(_) => MessageKind::NewView,
-        Message::Later { message, .. } => pbft_kind(message),
-        Message::Epoch(message) => epoch_kind(message),
-        Message::Standing(_)
-        | Message::Committed(_)
-        | Message::Stable(_)
-        | Message::FetchValues(_)
-        | Message::Body(..)
-        | Message::FetchChunk(_)
-        | Message::Chunk(_)
-        | Message::Evidence(_) => MessageKind::CatchUp,
-    }
-}
-
-fn epoch_kind(message: &epoch::Message) -> MessageKind {
-    match message {
-        epoch::Message::Word(_) => MessageKind::Checkpoint,
-        epoch::Message::Links(_) | epoch::Message::Here { .. } => MessageKind::CatchUp,
-    }
-}
-
-fn hotstuff_kind(message: &hotstuff::Message) -> MessageKind {
-    use hotstuff::Message;
-    match message {
-        Message::Proposal(_) => MessageKind::Proposal,
-        Message::Vote(_) => MessageKind::Vote,
-        Message::Certificate(_) => MessageKind::Certificate,
-        Message::Timeout(_) => MessageKind::Timeout,
-        Message::TimeoutCertificate(_) => MessageKind::TimeoutCertificate,
-        Message::Checkpoint(_) => MessageKind::Checkpoint,
-        Message::Later { message, .. } => hotstuff_kind(message),
-        Message::Epoch(message) => epoch_kind(message),
-        Message::Fetch(_)
-        | Message::Blocks(_)
-        | Message::Stable(_)
-        | Message::FetchChunk(_)
-        | Message::Chunk(_)
-        | Message::Evidence(_) => MessageKind::CatchUp,
-    }
-}
-
-fn is_hybrid(kind: MessageKind, message: &hybrid::Message) -> bool {
-    use hybrid::{Message, rounds};
-    kind == match message {
-        Message::Opening(message) | Message::Bft(message) => pbft_kind(message),
-        Message::Later { message, .. } | Message::InEpoch { message, .. } => return is_hybrid(kind, message),
-        Message::Epoch(message) => epoch_kind(message),
-        Message::Alarms(_) | Message::Calm(_) => MessageKind::Alarm,
-        Message::Root(_) => MessageKind::Checkpoint,
-        Message::Stop(_) | Message::Opened(_) => MessageKind::Stop,
-        Message::Where(_) | Message::Evidence(_) => MessageKind::CatchUp,
-        Message::Rounds(message) => match message {
-            rounds::Message::Append(append) => return is_append(kind, append.links.is_empty()),
-            rounds::Message::Ack(_) => MessageKind::AppendEntriesReply,
-            rounds::Message::Requests(_) => MessageKind::Request,
-            rounds::Message::Wishes(_) => MessageKind::Wish,
-            rounds::Message::Vote(_) => MessageKind::Vote,
-            rounds::Message::Lead(_) => MessageKind::NewView,
-            rounds::Message::Checkpoint(_) => MessageKind::Checkpoint,
-            rounds::Message::Standing(_)
-            | rounds::Message::Decided(_)
-            | rounds::Message::Stable(_)
-            | rounds::Message::FetchLinks { .. }
-            | rounds::Message::Links(_)
-            | rounds::Message::FetchChunk(_)
-            | rounds::Message::Chunk(_) => MessageKind::CatchUp,
-        },
-    }
-}
-
-/// An append of Raft or of the hybrid's two rounds.
-fn is_append(kind: MessageKind, is_empty: bool) -> bool {
-    match kind {
-        MessageKind::AppendEntries => true,
-        MessageKind::Heartbeat => is_empty,
-        MessageKind::Entries => !is_empty,
-        MessageKind::PreVote
-        | MessageKind::PreVoteReply
-        | MessageKind::RequestVote
-        | MessageKind::RequestVoteReply
-        | MessageKind::AppendEntriesReply
-        | MessageKind::Request
-        | MessageKind::Answer
-        | MessageKind::InstallSnapshot
-        | MessageKind::InstallSnapshotReply
-        | MessageKind::ReadIndex
-        | MessageKind::ReadIndexReply
-        | MessageKind::Relay
-        | MessageKind::TimeoutNow
-        | MessageKind::PrePrepare
-        | MessageKind::Prepare
-        | MessageKind::Commit
-        | MessageKind::Checkpoint
-        | MessageKind::ViewChange
-        | MessageKind::NewView
-        | MessageKind::Proposal
-        | MessageKind::Vote
-        | MessageKind::Certificate
-        | MessageKind::Timeout
-        | MessageKind::TimeoutCertificate
-        | MessageKind::CatchUp
-        | MessageKind::Wish
-        | MessageKind::Alarm
-        | MessageKind::Stop => false,
     }
 }
 

@@ -2,9 +2,10 @@
 //!
 //! One clear line: where, what, and the nearest name that would have been right.
 
-use core::cmp::Reverse;
 use core::fmt;
 use core::ops::Range;
+
+pub use crate::suggest::{nearest, unknown};
 
 /// A scenario that cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,47 +53,9 @@ fn one_line(message: &str) -> String {
     message.split('\n').map(str::trim).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 
-/// The known name that a misspelled one most likely means.
-#[must_use]
-pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let word = word.to_lowercase();
-    known
-        .into_iter()
-        .map(|name| {
-            let lower = name.to_lowercase();
-            // Half a name that is right says more than as many letters that happen to agree.
-            let distance = strsim::damerau_levenshtein(&word, &lower);
-            // A letter is left out more often than added.
-            (!lower.starts_with(&word), distance, Reverse(name.len()), name)
-        })
-        .filter(|(differs, distance, _, name)| !differs || *distance <= name.len().max(word.len()) / 2)
-        .min()
-        .map(|(.., name)| name)
-}
-
-/// "unknown …; did you mean …?", or the list of what there is.
-#[must_use]
-pub fn unknown<'a>(what: &str, word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
-    match nearest(word, known.clone()) {
-        Some(name) => format!("unknown {what} \"{word}\"; did you mean \"{name}\"?"),
-        None => {
-            let known: Vec<&str> = known.into_iter().collect();
-            format!("unknown {what} \"{word}\"; known: {}", known.join(", "))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_nearest_name_is_found_and_nonsense_is_near_nothing() {
-        assert_eq!(nearest("partion", ["partition", "heal", "propose"]), Some("partition"));
-        assert_eq!(nearest("Leader", ["leader", "followers"]), Some("leader"));
-        assert_eq!(nearest("nods", ["node", "nodes"]), Some("nodes"));
-        assert_eq!(nearest("xyzzyxyzzy", ["heal"]), None);
-    }
 
     #[test]
     fn an_error_is_one_line_that_names_its_place() {

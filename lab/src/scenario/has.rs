@@ -6,7 +6,7 @@
 
 use quorumscope_core::record::Role;
 
-use super::document::{MessageKind, ProtocolName};
+use super::document::ProtocolName;
 use super::error::unknown;
 use super::properties;
 use crate::adversary::Trick;
@@ -15,41 +15,7 @@ use crate::sim::Coverage;
 
 /// Roles by the names that a protocol's papers and people give them; the first name of a role is the usual one.
 pub(super) fn roles(protocol: ProtocolName) -> &'static [(&'static str, Role)] {
-    const RAFT: &[(&str, Role)] = &[
-        ("follower", Role::Follower),
-        ("pre-candidate", Role::PreCandidate),
-        ("candidate", Role::Candidate),
-        ("leader", Role::Leader),
-        ("learner", Role::Learner),
-        ("observer", Role::Observer),
-        ("edge", Role::Edge),
-    ];
-    const PBFT: &[(&str, Role)] = &[
-        ("primary", Role::Leader),
-        ("leader", Role::Leader),
-        ("backup", Role::Follower),
-        ("follower", Role::Follower),
-        ("learner", Role::Learner),
-    ];
-    const HOTSTUFF: &[(&str, Role)] = &[
-        ("leader", Role::Leader),
-        ("replica", Role::Follower),
-        ("follower", Role::Follower),
-        ("learner", Role::Learner),
-    ];
-    const HYBRID: &[(&str, Role)] = &[
-        ("leader", Role::Leader),
-        ("primary", Role::Leader),
-        ("follower", Role::Follower),
-        ("backup", Role::Follower),
-        ("learner", Role::Learner),
-    ];
-    match protocol {
-        ProtocolName::Raft => RAFT,
-        ProtocolName::Pbft => PBFT,
-        ProtocolName::HotStuff => HOTSTUFF,
-        ProtocolName::Hybrid => HYBRID,
-    }
+    protocol.spec().roles
 }
 
 /// The role of this name, or one line that says which there are.
@@ -98,12 +64,14 @@ pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<&'static str
 }
 
 /// The kind of message of this name, or one line that says which there are.
-pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<MessageKind, String> {
-    let its = || MessageKind::ALL.into_iter().filter(|kind| has_kind(protocol, *kind)).map(MessageKind::name);
-    match MessageKind::ALL.into_iter().find(|kind| kind.name() == word) {
-        Some(kind) if has_kind(protocol, kind) => Ok(kind),
-        Some(_) => Err(missing(protocol, "kind of message", word, its())),
-        None => Err(unknown("kind of message", word, its().collect::<Vec<_>>())),
+pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
+    let its = protocol.kinds();
+    match its.iter().find(|kind| **kind == word) {
+        Some(kind) => Ok(kind),
+        None if ProtocolName::all_kinds().contains(&word) => {
+            Err(missing(protocol, "kind of message", word, its.into_iter()))
+        }
+        None => Err(unknown("kind of message", word, its)),
     }
 }
 
@@ -119,111 +87,34 @@ fn has_property(protocol: ProtocolName, name: &str) -> bool {
     property::of(protocol).contains(&name) || !is_of_one
 }
 
-/// Whether messages of this kind are sent in a run of this protocol.
-fn has_kind(protocol: ProtocolName, kind: MessageKind) -> bool {
-    let is = |protocols: &[ProtocolName]| protocols.contains(&protocol);
-    match kind {
-        MessageKind::Request | MessageKind::Answer => true,
-        MessageKind::PreVote
-        | MessageKind::PreVoteReply
-        | MessageKind::RequestVote
-        | MessageKind::RequestVoteReply
-        | MessageKind::InstallSnapshot
-        | MessageKind::InstallSnapshotReply
-        | MessageKind::ReadIndex
-        | MessageKind::ReadIndexReply
-        | MessageKind::TimeoutNow
-        | MessageKind::Relay => is(&[ProtocolName::Raft]),
-        MessageKind::AppendEntries
-        | MessageKind::Heartbeat
-        | MessageKind::Entries
-        | MessageKind::AppendEntriesReply => is(&[ProtocolName::Raft, ProtocolName::Hybrid]),
-        MessageKind::PrePrepare
-        | MessageKind::Prepare
-        | MessageKind::Commit
-        | MessageKind::ViewChange
-        | MessageKind::NewView => is(&[ProtocolName::Pbft, ProtocolName::Hybrid]),
-        MessageKind::Proposal | MessageKind::Certificate | MessageKind::Timeout | MessageKind::TimeoutCertificate => {
-            is(&[ProtocolName::HotStuff])
-        }
-        MessageKind::Vote => is(&[ProtocolName::HotStuff, ProtocolName::Hybrid]),
-        MessageKind::Wish | MessageKind::Alarm | MessageKind::Stop => is(&[ProtocolName::Hybrid]),
-        MessageKind::Checkpoint | MessageKind::CatchUp => protocol.signs(),
-    }
-}
+/// The counters of all protocols whose nodes may lie.
+const BYZANTINE_COUNTERS: &[&str] = &[
+    "evidence found",
+    "evidence heard",
+    "evidence unfounded",
+    "convictions applied",
+    "batches proposed",
+    "batches of several requests",
+    "checkpoints stable",
+    "forged signatures refused",
+    "results believed by equal replies",
+    "liars",
+    "changes of voters",
+    "epochs begun without the state",
+    "voters retired",
+];
 
 /// Whether a counter can rise in a run of this protocol.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
     if let Some(trick) = counter.strip_prefix("lies: ").and_then(Trick::named) {
         return trick.fits(protocol);
     }
-    match counter {
-        "pre-votes"
-        | "elections"
-        | "entries sent in batches"
-        | "appends full by count"
-        | "appends full by bytes"
-        | "next indexes moved back"
-        | "logs truncated"
-        | "learners promoted"
-        | "leaders removed"
-        | "joint configurations"
-        | "nodes replaced"
-        | "snapshots by entries"
-        | "snapshots by bytes"
-        | "snapshots by interval"
-        | "snapshot transfers resumed"
-        | "snapshot transfers superseded"
-        | "snapshot transfers not needed"
-        | "check-quorum step-downs"
-        | "index reads"
-        | "lease reads"
-        | "stale reads"
-        | "transfers"
-        | "hand-overs to preferred zones"
-        | "entries at observers"
-        | "index reads at observers"
-        | "entries at edges"
-        | "bodies left out"
-        | "projections made"
-        | "appends by feeders"
-        | "windows full"
-        | "answered early"
-        | "early answers lost" => protocol == ProtocolName::Raft,
-        "evidence found"
-        | "evidence heard"
-        | "evidence unfounded"
-        | "convictions applied"
-        | "batches proposed"
-        | "batches of several requests"
-        | "checkpoints stable"
-        | "forged signatures refused"
-        | "results believed by equal replies"
-        | "liars" => protocol.signs(),
-        "view changes" | "views begun" | "batches ordered again in a new view" | "batches caught up by proof" => {
-            matches!(protocol, ProtocolName::Pbft | ProtocolName::Hybrid)
-        }
-        "certificates formed"
-        | "votes counted out of timeouts"
-        | "views given up"
-        | "timeout certificates formed"
-        | "commits held for a missing view"
-        | "blocks fetched" => protocol == ProtocolName::HotStuff,
-        "terms entered"
-        | "threat levels: low"
-        | "threat levels: medium"
-        | "threat levels: high"
-        | "threat levels: critical"
-        | "alarms"
-        | "stops"
-        | "openings decided"
-        | "switches to PBFT"
-        | "switches by a later state"
-        | "returns to two rounds" => protocol == ProtocolName::Hybrid,
-        "changes of voters" | "epochs begun without the state" | "voters retired" => protocol.has_epochs(),
-        // What happens in every world: crashes, messages, disks, clients, machines, snapshots.
-        _ => true,
+    if BYZANTINE_COUNTERS.contains(&counter) {
+        return protocol.signs();
     }
+    // A counter that no protocol lists is common to all.
+    let lists = |protocol: ProtocolName| protocol.spec().counters.contains(&counter);
+    lists(protocol) || !ProtocolName::ALL.into_iter().any(lists)
 }
 
 #[cfg(test)]
@@ -262,9 +153,10 @@ mod tests {
             for record in run.take_records() {
                 let Body::Sent { message, .. } = record.body else { continue };
                 let content = Content::Peer(message);
-                let its = |kind: &MessageKind| is_kind(*kind, &content);
-                assert!(MessageKind::ALL.iter().any(its), "{content:?}");
-                let foreign = MessageKind::ALL.into_iter().filter(its).find(|kind| !has_kind(protocol, *kind));
+                let its = |kind: &&str| is_kind(kind, &content);
+                assert!(ProtocolName::all_kinds().iter().any(its), "{content:?}");
+                let foreign =
+                    ProtocolName::all_kinds().into_iter().filter(its).find(|kind| !protocol.kinds().contains(kind));
                 assert_eq!(foreign, None, "{}", protocol.name());
             }
         }

@@ -9,7 +9,6 @@ mod act;
 mod agreement;
 #[cfg(test)]
 mod byzantine_tests;
-mod covers;
 mod document;
 mod draw;
 mod error;
@@ -35,10 +34,8 @@ mod run;
 mod select;
 mod sentence;
 mod settings;
-mod settings_hotstuff;
-mod settings_hybrid;
-mod settings_pbft;
 pub mod share;
+pub(crate) mod sweep;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -46,15 +43,12 @@ mod units;
 mod wait;
 
 use quorumscope_core::few;
-use quorumscope_core::protocols::hybrid::{self, threat};
-use quorumscope_core::protocols::raft::{self, Switches};
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time};
 
-pub use act::is_kind;
 pub use document::{
-    Action, Bound, Commit, Cue, Expect, Fact, Links, MAX_CLIENTS, MAX_NODES, MessageKind, MessageVerb, NodeVerb,
-    Pattern, ProtocolName, RaftSettings, Scenario, Selector, Step, Targets, Told, Wait, When, Which,
+    Action, Bound, Commit, Cue, Expect, Fact, Links, MAX_CLIENTS, MAX_NODES, MessageVerb, NodeVerb, Pattern,
+    ProtocolName, Scenario, Selector, Step, Targets, Told, Wait, When, Which,
 };
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
@@ -66,7 +60,9 @@ pub use run::{Run, RunError};
 pub use units::read_span;
 
 use crate::keys::Scheme;
-use crate::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup};
+use crate::protocols::Settings;
+pub use crate::protocols::is_kind;
+use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
 
 impl Scenario {
     /// A run of so many nodes without steps, with one client that acts by hand.
@@ -84,10 +80,7 @@ impl Scenario {
             network: Network::default(),
             disk: read::DEFAULT_DISK,
             machine: MachineSetup::default(),
-            raft: RaftSettings::default(),
-            pbft: settings_pbft::default(),
-            hotstuff: hotstuff::Settings::default(),
-            threat: threat::Settings::default(),
+            settings: Settings::default(),
             signer: Scheme::Real,
             own: Vec::new(),
             committed: LogIndex::ZERO,
@@ -119,21 +112,12 @@ impl Scenario {
         let zones = (0..).zip(&self.zones).flat_map(|(zone, nodes)| nodes.iter().map(move |node| (*node, zone)));
         let mut zones: Vec<_> = zones.collect();
         few::sort(&mut zones, |a, b| a < b);
-        let raft_config =
-            |settings: &RaftSettings| raft::Config { zones: zones.clone(), ..settings.config(&self.voters, rules) };
-        let own = self.own.iter().map(|own| own.with_settings(raft_config)).collect();
-        let protocol = match self.protocol {
-            ProtocolName::Raft => ProtocolSetup::Raft(raft_config(&self.raft)),
-            ProtocolName::Pbft => ProtocolSetup::Pbft(self.pbft_settings(), rules),
-            ProtocolName::HotStuff => ProtocolSetup::HotStuff(self.voters.clone(), self.hotstuff, rules),
-            ProtocolName::Hybrid => {
-                let settings = hybrid::Settings { bft: self.pbft_settings(), threat: self.threat };
-                ProtocolSetup::Hybrid(settings, rules)
-            }
-        };
         Setup {
             name: self.name.clone(),
-            protocol,
+            protocol: self.protocol,
+            settings: self.settings.clone(),
+            voters: few::distinct(self.voters.iter().copied()),
+            rules,
             signer: self.signer,
             zones,
             nodes: self.nodes.clone(),
@@ -142,13 +126,9 @@ impl Scenario {
             network: self.network.clone(),
             disk: self.disk,
             machine: self.machine,
-            own,
+            own: self.own.clone(),
             committed: self.committed,
         }
-    }
-
-    fn pbft_settings(&self) -> pbft::Settings {
-        pbft::Settings { voters: self.voters.clone(), ..self.pbft.clone() }
     }
 
     /// Ends the run at this time. What would come later is left out.

@@ -8,17 +8,17 @@
 use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
 use toml::de::DeValue;
 
-use super::document::{ProtocolName, RaftSettings};
 use super::error::ScenarioError;
 use super::print::{quote, range, span};
 use super::read::Names;
 use super::settings;
 use super::table::{Source, Table, Value, place_of_key};
 use super::units::print_ppm;
+use crate::protocols::{Feature, ProtocolName, Settings};
 use crate::sim::{Impossible, NodeSetup, TRUE_RATE_PPM};
 
 /// What one node has.
-pub(crate) type Own = NodeSetup<RaftSettings>;
+pub(crate) type Own = NodeSetup;
 
 /// The keys of `[node.n2]` that every protocol has.
 const FOR_ALL: [&str; 3] = ["disk", "skew", "drift"];
@@ -30,9 +30,9 @@ const STANDING: [&str; 2] = ["term", "voted_for"];
 pub(super) const COMMITTED: &str = "committed";
 
 /// All keys of `[node.n2]`.
-pub(super) fn keys() -> Vec<&'static str> {
+pub(super) fn keys(protocol: ProtocolName) -> Vec<&'static str> {
     // A profile is what all nodes stand on.
-    let settings = settings::SETTINGS.into_iter().filter(|key| *key != "profile");
+    let settings = settings::keys(protocol).into_iter().filter(|key| *key != "profile");
     FOR_ALL.into_iter().chain(STANDING).chain(settings).collect()
 }
 
@@ -40,7 +40,7 @@ pub(super) fn keys() -> Vec<&'static str> {
 pub(super) fn read(
     document: &Table<'_, '_>,
     names: &Names,
-    raft: &RaftSettings,
+    common: &Settings,
 ) -> Result<(Vec<Own>, LogIndex), ScenarioError> {
     let mut all: Vec<Own> = names.nodes.iter().copied().map(NodeSetup::of).collect();
     let nodes: Vec<String> = names.nodes.iter().map(ToString::to_string).collect();
@@ -48,7 +48,7 @@ pub(super) fn read(
     let source = document.source;
     let mut committed = LogIndex::ZERO;
     if let Some(value) = document.get("logs") {
-        if names.protocol != ProtocolName::Raft {
+        if !names.protocol.supports(Feature::InitialState) {
             let name = names.protocol.name();
             let message =
                 format!("[logs] is for raft: a log of {name} needs signatures, which its nodes make in a run");
@@ -64,7 +64,7 @@ pub(super) fn read(
         let table = source.table("[node]", value, &nodes)?;
         for (own, name) in all.iter_mut().zip(&nodes) {
             if let Some(value) = table.get(name) {
-                read_node(source, value, own, names, raft)?;
+                read_node(source, value, own, names, common)?;
             }
         }
     }
@@ -96,15 +96,16 @@ fn read_node(
     value: &Value<'_>,
     own: &mut Own,
     names: &Names,
-    raft: &RaftSettings,
+    common: &Settings,
 ) -> Result<(), ScenarioError> {
-    let keys = keys();
+    let keys = keys(names.protocol);
     let table = source.table("the settings of one node", value, &keys)?;
     own.disk = table.get("disk").map(|value| source.range(value)).transpose()?;
     own.skew = table.read("skew", Span(0), |source, value| source.span(value))?;
     own.rate_ppm = table.read("drift", TRUE_RATE_PPM, |source, value| source.clock_rate(value))?;
     let of_raft = table.present(&keys[FOR_ALL.len()..]);
-    if let (Some(key), true) = (of_raft.first(), names.protocol != ProtocolName::Raft) {
+    let feature = |key| if STANDING.contains(key) { Feature::InitialState } else { Feature::NodeSettings };
+    if let Some(key) = of_raft.iter().find(|key| !names.protocol.supports(feature(*key))) {
         let message = format!(
             "\"{key}\" of one node is for raft; in {} a node may have its own {}",
             names.protocol.name(),
@@ -115,7 +116,8 @@ fn read_node(
     own.term = table.get("term").map(|value| source.integer(value, Term::MAX.0).map(Term)).transpose()?;
     own.voted_for = table.get("voted_for").map(|value| candidate(source, value, names)).transpose()?;
     if of_raft.iter().any(|key| !STANDING.contains(key)) {
-        own.settings = Some(settings::read_over(&table, raft)?).filter(|settings| settings != raft);
+        own.settings = Some(settings::read(&table, names.protocol, &names.nodes, common.clone())?)
+            .filter(|settings| settings != common);
     }
     Ok(())
 }
@@ -127,7 +129,13 @@ fn candidate(source: Source<'_>, value: &Value<'_>, names: &Names) -> Result<Nod
 }
 
 /// Writes both tables.
-pub(super) fn print(own: &[Own], committed: LogIndex, raft: &RaftSettings, lines: &mut Vec<String>) {
+pub(super) fn print(
+    own: &[Own],
+    committed: LogIndex,
+    protocol: ProtocolName,
+    common: &Settings,
+    lines: &mut Vec<String>,
+) {
     let logs: Vec<&Own> = own.iter().filter(|own| !own.log.is_empty()).collect();
     if !logs.is_empty() {
         lines.push("\n[logs]".into());
@@ -146,7 +154,9 @@ pub(super) fn print(own: &[Own], committed: LogIndex, raft: &RaftSettings, lines
         its.extend((own.rate_ppm != TRUE_RATE_PPM).then(|| format!("drift = {}", print_ppm(own.rate_ppm))));
         its.extend(own.term.map(|term| format!("term = {}", term.0)));
         its.extend(own.voted_for.map(|node| format!("voted_for = {}", quote(&node.to_string()))));
-        its.extend(own.settings.iter().flat_map(|settings| settings::print_over(settings, raft)));
+        its.extend(
+            own.settings.iter().flat_map(|settings| settings::print(protocol, settings.clone(), common.clone())),
+        );
         if !its.is_empty() {
             lines.push(format!("\n[node.{}]", own.node));
             lines.append(&mut its);

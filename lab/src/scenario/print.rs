@@ -12,13 +12,13 @@ use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 
 use super::document::{
-    Action, Bound, Commit, Expect, Fact, Links, Pattern, ProtocolName, Scenario, Selector, Step, Targets, Told, When,
-    Which, read_name,
+    Action, Bound, Commit, Expect, Fact, Links, Pattern, Scenario, Selector, Step, Targets, Told, When, Which,
+    read_name,
 };
 use super::read::{DEFAULT_DISK, DEFAULT_THINK, MIXED, class_name};
 use super::read_expect::{NOBODY, fate_name, role_name};
 use super::units::{print_ppm, print_span};
-use super::{network, own, properties, settings, settings_hotstuff, settings_hybrid, settings_pbft, wait};
+use super::{network, own, properties, settings, wait};
 use crate::keys::Scheme;
 use crate::sim::ClientSetup;
 
@@ -53,13 +53,12 @@ pub(super) fn print(scenario: &Scenario) -> String {
     }
     lines.extend(scenario.machine.session_timeout.map(|limit| format!("session_timeout = {}", span(limit))));
     network::print(&scenario.network, &mut lines);
-    match scenario.protocol {
-        ProtocolName::Raft => settings::print(&scenario.raft, &mut lines),
-        ProtocolName::Pbft => settings_pbft::print(&scenario.pbft, &mut lines),
-        ProtocolName::Hybrid => settings_hybrid::print(&scenario.pbft, scenario.threat, &mut lines),
-        ProtocolName::HotStuff => settings_hotstuff::print(&scenario.hotstuff, &mut lines),
+    let changed = settings::print(scenario.protocol, scenario.settings.clone(), Default::default());
+    if !changed.is_empty() {
+        lines.push("\n[protocol-config]".into());
+        lines.extend(changed);
     }
-    own::print(&scenario.own, scenario.committed, &scenario.raft, &mut lines);
+    own::print(&scenario.own, scenario.committed, scenario.protocol, &scenario.settings, &mut lines);
     if !scenario.rules_off.is_empty() {
         lines.push("\n[rules]".into());
         lines.extend(scenario.rules_off.iter().map(|rule| format!("{} = false", quote(rule.name()))));
@@ -244,7 +243,7 @@ fn pattern(pattern: &Pattern) -> String {
     if !pattern.to.is_empty() {
         parts.push(format!("to = {}", targets(&pattern.to)));
     }
-    parts.extend(pattern.kind.map(|kind| format!("kind = {}", quote(kind.name()))));
+    parts.extend(pattern.kind.map(|kind| format!("kind = {}", quote(kind))));
     parts.extend(pattern.lasting.map(|lasting| format!("for = {}", span(lasting))));
     if parts.is_empty() { "{}".into() } else { format!("{{ {} }}", parts.join(", ")) }
 }

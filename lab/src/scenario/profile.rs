@@ -5,17 +5,16 @@
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::protocols::hybrid::threat;
-use quorumscope_core::protocols::raft::{self, Rule, Snapshots};
-use quorumscope_core::protocols::{hotstuff, pbft};
-use quorumscope_core::replica::Tolerance;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Span, Time};
 
-use super::document::{ProtocolName, RaftSettings};
 pub use super::draw::generate;
+use super::sweep::Pace;
 use crate::adversary::Trick;
-use crate::check::liveness::{byzantine_bound, with_a_switch};
+use crate::check::liveness::byzantine_bound;
 use crate::keys::Scheme;
+use crate::protocols::{Feature, ProtocolName, Settings};
 use crate::sim::Network;
 
 /// Shortest run of a profile.
@@ -64,7 +63,7 @@ impl Profile {
     /// What such a run meets.
     #[must_use]
     pub fn plan(self) -> Plan {
-        let calm = Plan::default();
+        let calm = Plan { settings: self.settings(), ..Plan::default() };
         match self {
             Self::None => calm,
             Self::Light => Plan {
@@ -73,7 +72,6 @@ impl Profile {
                 crashes: 1,
                 partitions: 1,
                 slow_disks: 0,
-                raft: small_snapshots(30),
                 transfers: 1,
                 reads: MIXED_READS,
                 ..calm
@@ -102,7 +100,6 @@ impl Profile {
                 zones: true,
                 drifts: 2,
                 skews: 1,
-                raft: small_limits(small_snapshots(12)),
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
@@ -112,54 +109,6 @@ impl Profile {
             },
             Self::Byzantine => Plan { liars: Liars::UpToFaulty, ..Self::Heavy.plan() },
         }
-    }
-}
-
-/// Snapshots so often, with so short a tail and in so small parts that a node that was away needs several messages.
-pub(crate) fn small_snapshots(threshold: u32) -> RaftSettings {
-    let snapshots = Snapshots { threshold, retained_entries: 3, chunk_bytes: 48, ..Snapshots::default() };
-    RaftSettings { snapshots, ..RaftSettings::default() }
-}
-
-/// Checkpoints so often, and parts so small, that a replica that was away needs a snapshot in several messages; timers
-/// so short that a run holds several views.
-fn brisk_pbft() -> pbft::Settings {
-    pbft::Settings {
-        request_timeout: (Span::from_millis(400), Span::from_millis(1_600)),
-        max_batch_requests: 4,
-        pipeline: 4,
-        checkpoint_interval: 8,
-        window: 24,
-        chunk_bytes: 96,
-        // Rates of clocks differ by 4 % at the most, and some clocks jump.
-        tolerance: Tolerance { clocks: Span::from_secs(10), jump: Span::from_secs(600) },
-        ..super::settings_pbft::default()
-    }
-}
-
-/// The same for HotStuff.
-fn brisk_hotstuff() -> hotstuff::Settings {
-    hotstuff::Settings {
-        view_timeout: Span::from_millis(200),
-        max_view_timeout: Span::from_millis(1_600),
-        max_batch_requests: 4,
-        checkpoint_interval: 8,
-        max_blocks: 64,
-        max_blocks_per_answer: 4,
-        chunk_bytes: 96,
-        tolerance: brisk_pbft().tolerance,
-        ..hotstuff::Settings::default()
-    }
-}
-
-/// So few bytes that every bound is met now and then: a command has some 20 of them.
-fn small_limits(settings: RaftSettings) -> RaftSettings {
-    RaftSettings {
-        max_bytes_per_append: 30,
-        max_bytes_in_flight: 40,
-        max_uncommitted_bytes: 30,
-        max_entry_bytes: 30,
-        ..settings
     }
 }
 
@@ -254,14 +203,8 @@ pub struct Plan {
     pub attempts: [u32; 4],
     /// What clients write, in turn: whether it may be answered before a quorum has it.
     pub classes: [Class; 4],
-    /// Raft's settings.
-    pub raft: RaftSettings,
-    /// Settings of PBFT, and of the hybrid.
-    pub pbft: pbft::Settings,
-    /// HotStuff's settings.
-    pub hotstuff: hotstuff::Settings,
-    /// When replicas of the hybrid feel threatened.
-    pub threat: threat::Settings,
+    /// The settings of each protocol.
+    pub settings: Settings,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
     /// Whether machine, sessions, times to live, classes, bounds on messages and what makes snapshots are different
@@ -279,64 +222,50 @@ impl Plan {
     /// The same plan for nodes with another profile of settings: everything takes longer as election timeouts are
     /// longer, and links are those that the profile is for.
     #[must_use]
-    pub fn paced(self, profile: raft::Profile) -> Self {
-        let base = RaftSettings::of(profile);
-        let longest = |settings: &RaftSettings| settings.election_timeout.1.0.max(1);
-        let slower = |span: Span| Span(span.0 * longest(&base) / longest(&RaftSettings::default()));
-        let slower_range = |(low, high)| (slower(low), slower(high));
+    pub fn paced(mut self, profile: raft::Profile) -> Self {
+        let pace = Pace(profile);
+        self.settings.for_each(|settings| settings.pace(pace));
         Self {
-            think: slower_range(self.think),
-            client_timeout: slower(self.client_timeout),
-            downtime: slower_range(self.downtime),
-            cut_time: slower_range(self.cut_time),
+            think: pace.range(self.think),
+            client_timeout: pace.scale(self.client_timeout),
+            downtime: pace.range(self.downtime),
+            cut_time: pace.range(self.cut_time),
             latency: if profile == raft::Profile::Wan { WAN_LATENCY } else { self.latency },
-            raft: self.raft.rebased(profile),
-            pbft: pbft::Settings { request_timeout: slower_range(self.pbft.request_timeout), ..self.pbft },
-            hotstuff: hotstuff::Settings {
-                view_timeout: slower(self.hotstuff.view_timeout),
-                max_view_timeout: slower(self.hotstuff.max_view_timeout),
-                ..self.hotstuff
-            },
             ..self
         }
     }
 
-    /// What of the plan a protocol has: the rest is left out.
+    /// The part of the plan that a protocol supports.
     #[must_use]
     pub fn fit(&self, protocol: ProtocolName) -> Self {
-        if !protocol.signs() {
-            return Self { liars: Liars::None, epochs: 0, ..self.clone() };
-        }
+        let with = |feature, count| if protocol.supports(feature) { count } else { 0 };
         Self {
-            lost_disks: 0,
-            replaced: false,
-            changes: 0,
-            observers: 0,
-            edges: 0,
-            zones: false,
-            transfers: 0,
-            reads: [None; 4],
-            classes: [Class::Critical; 4],
+            liars: if protocol.signs() { self.liars } else { Liars::None },
+            epochs: if protocol.has_epochs() { self.epochs } else { 0 },
+            changes: if protocol.has_epochs() { 0 } else { self.changes },
+            lost_disks: with(Feature::LostDisks, self.lost_disks),
+            replaced: self.replaced && protocol.supports(Feature::LostDisks),
+            observers: with(Feature::Observers, self.observers),
+            edges: with(Feature::Edges, self.edges),
+            zones: self.zones && protocol.supports(Feature::Zones),
+            transfers: with(Feature::Transfers, self.transfers),
+            reads: self.reads.map(|how| how.filter(|how| protocol.reads(*how))),
+            classes: if protocol.supports(Feature::EarlyAnswers) { self.classes } else { [Class::Critical; 4] },
             ..self.clone()
         }
     }
 
-    /// How long a run is whose calm holds the bound for progress: four tenths of it are calm.
-    fn calm_for(&self, nodes: u32, view_timer: Span) -> u64 {
-        let slowest = view_timer.0 * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
-        byzantine_bound(nodes, Span(slowest), self.client_timeout, self.latency.1).0 * 3
-    }
-
-    /// The shortest run with room for all that the plan asks for: a hundred election timeouts; where nodes may lie, so
-    /// much calm as progress may take.
+    /// The shortest run with room for the plan: a hundred election timeouts, or three liveness bounds if nodes may lie.
     pub(super) fn shortest(&self, protocol: ProtocolName, nodes: u32) -> Time {
-        let longest = match protocol {
-            ProtocolName::Raft => self.raft.election_timeout.1.0 * 100,
-            ProtocolName::Pbft => self.calm_for(nodes, self.pbft.request_timeout.1),
-            ProtocolName::Hybrid => with_a_switch(Span(self.calm_for(nodes, self.pbft.request_timeout.1))).0,
-            ProtocolName::HotStuff => self.calm_for(nodes, self.hotstuff.max_view_timeout),
+        let settings = self.settings.of(protocol);
+        let timeout = settings.longest_timeout().0;
+        let usual = if protocol.signs() {
+            let slowest = timeout * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
+            byzantine_bound(nodes, Span(slowest), self.client_timeout, self.latency.1).0 * 3
+        } else {
+            timeout * 100
         };
-        Time(longest).max(SHORTEST_RUN)
+        Time(settings.liveness_bound(Span(usual)).0).max(SHORTEST_RUN)
     }
 }
 
@@ -380,15 +309,7 @@ impl Default for Plan {
             reads: [None; 4],
             attempts: [0; 4],
             classes: [Class::Critical; 4],
-            raft: RaftSettings::default(),
-            pbft: brisk_pbft(),
-            hotstuff: brisk_hotstuff(),
-            // A run of half a minute sees replicas feel threatened, go over to PBFT, and go back.
-            threat: threat::Settings {
-                window: Span::from_secs(5),
-                dwell: Span::from_secs(2),
-                longest_dwell: Span::from_secs(8),
-            },
+            settings: Profile::None.settings(),
             signer: Scheme::Cheap,
             varied: false,
             liars: Liars::None,

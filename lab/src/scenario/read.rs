@@ -9,18 +9,15 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::few;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::protocols::hybrid::threat;
-use quorumscope_core::protocols::raft::Rule;
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 use toml::de::{DeTable, DeValue};
 
-use super::document::{MAX_CLIENTS, MAX_NODES, ProtocolName, RaftSettings, Scenario, Selector, Step, read_name};
+use super::document::{MAX_CLIENTS, MAX_NODES, ProtocolName, Scenario, Selector, Step, read_name};
 use super::error::{ScenarioError, unknown};
-use super::settings::read_settings;
 use super::table::{Source, Table, Value, place_of_key};
 use super::units::print_span;
-use super::{network, own, read_expect, read_liar, read_step, settings_hotstuff, settings_hybrid, settings_pbft, wait};
+use super::{network, own, read_expect, read_liar, read_step, settings, wait};
 use crate::keys::Scheme;
 use crate::sim::{ClientSetup, MachineSetup, Network, SetupError, Workload};
 
@@ -90,12 +87,10 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         let place = table.need("voters")?.span();
         return Err(source.error(&place, format!("{voter} votes and is not one of the nodes: add it to \"nodes\"")));
     }
-    let Settings { raft, pbft, hotstuff, threat } = read_protocol_config(&table, protocol)?;
-    if let Some(node) = raft.leader_zones.iter().flatten().find(|node| !nodes.contains(node)) {
-        let place = table.get("protocol-config").and_then(|config| place_of_key(config, "leader_zones"));
-        let message = format!("leader_zones names {node}, which is not one of the nodes");
-        return Err(source.error(&place.unwrap_or_default(), message));
-    }
+    let settings = table.read("protocol-config", Default::default(), |source, value| {
+        let table = source.table("[protocol-config]", value, &settings::keys(protocol))?;
+        settings::read(&table, protocol, &nodes, Default::default())
+    })?;
     let zones = table.read("zones", Vec::new(), |source, value| read_zones(source, value, &nodes))?;
     let clients = read_clients(&table)?;
     let signer = read_signer(&table, protocol)?;
@@ -109,7 +104,7 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         bound: Vec::new(),
         bound_anywhere: Vec::new(),
     };
-    let (own, committed) = own::read(&table, &names, &raft)?;
+    let (own, committed) = own::read(&table, &names, &settings)?;
     let until = read_until(&table)?;
     let steps = read_steps(&table, &mut names, until)?;
     let expect = table
@@ -127,10 +122,7 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
             .read("network", Network::default(), |source, value| network::read(source, value, zones.len()))?,
         disk: table.read("disk", DEFAULT_DISK, |source, value| source.range(value))?,
         machine,
-        raft,
-        pbft,
-        hotstuff,
-        threat,
+        settings,
         signer,
         own,
         committed,
@@ -182,28 +174,6 @@ pub(super) const DEFAULT_UNTIL: Time = Time(10_000_000);
 fn read_protocol(source: Source<'_>, value: &Value<'_>) -> Result<ProtocolName, ScenarioError> {
     let word = source.string(value)?;
     protocol(&word).map_err(|message| source.error(&value.span(), message))
-}
-
-/// The settings of the protocol that runs; those of the others are as they always are.
-struct Settings {
-    raft: RaftSettings,
-    pbft: pbft::Settings,
-    hotstuff: hotstuff::Settings,
-    threat: threat::Settings,
-}
-
-fn read_protocol_config(table: &Table<'_, '_>, protocol: ProtocolName) -> Result<Settings, ScenarioError> {
-    let (mut raft, mut pbft) = (RaftSettings::default(), settings_pbft::default());
-    let (mut hotstuff, mut threat) = (hotstuff::Settings::default(), threat::Settings::default());
-    match protocol {
-        ProtocolName::Raft => raft = table.read("protocol-config", raft, read_settings)?,
-        ProtocolName::Pbft => pbft = table.read("protocol-config", pbft, settings_pbft::read)?,
-        ProtocolName::HotStuff => hotstuff = table.read("protocol-config", hotstuff, settings_hotstuff::read)?,
-        ProtocolName::Hybrid => {
-            (pbft, threat) = table.read("protocol-config", (pbft, threat), settings_hybrid::read)?;
-        }
-    }
-    Ok(Settings { raft, pbft, hotstuff, threat })
 }
 
 fn read_signer(table: &Table<'_, '_>, protocol: ProtocolName) -> Result<Scheme, ScenarioError> {

@@ -4,7 +4,7 @@ use quorumscope_core::record::{Fate, Role};
 use quorumscope_core::types::{LogIndex, Term, Time};
 use toml::de::DeValue;
 
-use super::document::{Bound, Commit, Expect, Fact, ProtocolName, Told, When};
+use super::document::{Bound, Commit, Expect, Fact, Told, When};
 use super::error::{ScenarioError, unknown};
 use super::has;
 use super::properties;
@@ -205,7 +205,7 @@ fn term(source: Source<'_>, value: &Value<'_>, names: &Names) -> Result<Fact, Sc
 }
 
 fn vote(source: Source<'_>, value: &Value<'_>, names: &Names) -> Result<Fact, ScenarioError> {
-    if names.protocol != ProtocolName::Raft {
+    if !names.protocol.supports(crate::protocols::Feature::Votes) {
         let message = format!("in {} nobody votes for a leader: views have theirs in turn", names.protocol.name());
         return Err(source.error(&value.span(), message));
     }

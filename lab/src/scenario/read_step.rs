@@ -9,9 +9,7 @@ use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{ClientId, Span};
 use toml::de::DeValue;
 
-use super::document::{
-    Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, READS, Selector, Targets, Which, read_name,
-};
+use super::document::{Action, Links, MessageVerb, NodeVerb, Pattern, READS, Selector, Targets, Which, read_name};
 use super::error::{ScenarioError, unknown};
 use super::read::{Names, client_id, read_class};
 use super::table::{Source, Table, Value};
@@ -279,7 +277,7 @@ fn which(source: Source<'_>, verb: MessageVerb, value: &Value<'_>, names: &Names
 }
 
 /// What a message is.
-pub(super) fn kind(source: Source<'_>, value: &Value<'_>, names: &Names) -> Result<MessageKind, ScenarioError> {
+pub(super) fn kind(source: Source<'_>, value: &Value<'_>, names: &Names) -> Result<&'static str, ScenarioError> {
     has::kind(names.protocol, &source.string(value)?).map_err(|message| source.error(&value.span(), message))
 }
 

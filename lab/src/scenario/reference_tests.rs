@@ -3,11 +3,8 @@
 //! `docs/scenarios.md` is read here: its examples are carried out, and every
 //! word that the reader knows must stand in it. Prose is not judged.
 
-use super::document::{MessageKind, Selector};
-use super::{
-    ProtocolName, Run, Scenario, has, network, own, properties, read, read_expect, read_step, settings,
-    settings_hotstuff, settings_hybrid, settings_pbft, wait,
-};
+use super::document::Selector;
+use super::{ProtocolName, Run, Scenario, has, network, own, properties, read, read_expect, read_step, settings, wait};
 use crate::adversary::Trick;
 
 const REFERENCE: &str = include_str!("../../../docs/scenarios.md");
@@ -41,20 +38,17 @@ fn every_example_of_the_reference_is_read_and_does_what_it_expects() {
 fn every_word_of_a_scenario_stands_in_the_reference() {
     let words = read::KEYS
         .into_iter()
-        .chain(settings::SETTINGS)
-        .chain(settings_pbft::SETTINGS)
-        .chain(settings_hotstuff::SETTINGS)
-        .chain(settings_hybrid::THREAT)
+        .chain(ProtocolName::ALL.into_iter().flat_map(settings::keys))
         .chain(network::KEYS)
         .chain(read::CLIENT)
         .chain(read_step::KEYS)
         .chain(read_expect::KEYS)
-        .chain(own::keys())
+        .chain(own::keys(ProtocolName::Raft))
         .chain(wait::MESSAGE)
         .chain([own::COMMITTED, wait::ANY])
         .chain(Selector::WORDS);
     let words = words.chain(Trick::ALL.into_iter().map(Trick::name));
-    let words = words.chain(MessageKind::ALL.into_iter().map(MessageKind::name));
+    let words = words.chain(ProtocolName::all_kinds());
     let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| has::roles(protocol).iter().map(|(name, _)| *name));
     let words = words.chain(roles).chain([read_expect::NOBODY]).map(String::from);
     for word in words.chain(properties::all().map(properties::slug)) {

@@ -5,10 +5,7 @@ use core::ops::Range;
 use toml::de::{DeTable, DeValue};
 
 use super::tests::FULL;
-use super::{
-    Run, Scenario, network, own, read, read_expect, read_step, settings, settings_hotstuff, settings_hybrid,
-    settings_pbft,
-};
+use super::{ProtocolName, Run, Scenario, network, own, read, read_expect, read_step, settings};
 
 /// The line of a step's or an expectation's only word comes after these.
 fn head(protocol: &str, nodes: &str) -> String {
@@ -81,8 +78,8 @@ fn an_expectation_in_words_of_another_protocol_is_refused_with_what_there_is() {
 #[test]
 fn a_kind_of_message_of_another_protocol_is_refused_with_what_there_is() {
     let step = |protocol, step| refused(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
-    let pbft = "line 6: kind: pbft has no kind of message \"heartbeat\"; it has: request, answer, pre-prepare, prepare, commit, \
-                checkpoint, view-change, new-view, catch-up";
+    let pbft = "line 6: kind: pbft has no kind of message \"heartbeat\"; it has: pre-prepare, prepare, commit, \
+                checkpoint, view-change, new-view, catch-up, request, answer";
     assert_eq!(step("pbft", "drop = { kind = \"heartbeat\" }"), pbft);
     let raft = step("raft", "after = { sent = \"prepare\" }");
     assert!(raft.starts_with("line 6: sent: raft has no kind of message \"prepare\"; it has: pre-vote, "), "{raft}");
@@ -257,16 +254,15 @@ fn what_makes_sense_alone_and_not_together_is_refused_with_its_line() {
 /// No key takes a date.
 #[test]
 fn every_key_with_a_wrong_value_is_named_with_its_line() {
-    let hybrid = [&settings_pbft::SETTINGS[..], &settings_hybrid::THREAT].concat();
     let tables: [(&str, &str, &[&str]); 12] = [
         ("raft", "", &read::KEYS),
         ("raft", "[network]", &network::KEYS),
-        ("raft", "[protocol-config]", &settings::SETTINGS),
-        ("pbft", "[protocol-config]", &settings_pbft::SETTINGS),
-        ("hotstuff", "[protocol-config]", &settings_hotstuff::SETTINGS),
-        ("hybrid", "[protocol-config]", &hybrid),
+        ("raft", "[protocol-config]", &settings::keys(ProtocolName::Raft)),
+        ("pbft", "[protocol-config]", &settings::keys(ProtocolName::Pbft)),
+        ("hotstuff", "[protocol-config]", &settings::keys(ProtocolName::HotStuff)),
+        ("hybrid", "[protocol-config]", &settings::keys(ProtocolName::Hybrid)),
         ("raft", "[logs]", &["n1", own::COMMITTED]),
-        ("raft", "[node.n2]", &own::keys()),
+        ("raft", "[node.n2]", &own::keys(ProtocolName::Raft)),
         ("raft", "[[client]]", &read::CLIENT),
         ("raft", "[[step]]", &read_step::KEYS),
         ("raft", "[[expect]]", &["at", "by", "always"]),

@@ -1,3 +1,4 @@
+use quorumscope_core::protocols::raft;
 use quorumscope_core::types::Span;
 
 use super::*;
@@ -272,8 +273,9 @@ fn what_makes_no_sense_is_refused_in_one_line() {
 fn settings_stand_on_a_profile_and_each_key_overrides_it() {
     let text = with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
     let scenario = Scenario::from_toml(&text).expect("it is right");
-    let wan = RaftSettings::of(raft::Profile::Wan);
-    assert_eq!(scenario.raft, RaftSettings { heartbeat: Span::from_millis(100), ..wan });
+    let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
+    wan.config.heartbeat = Span::from_millis(100);
+    assert_eq!(scenario.settings.raft, wan);
     assert!(scenario.to_toml().contains("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"\n"));
     for (line, expected) in [
         ("profile = \"wam\"", "line 4: unknown profile \"wam\"; did you mean \"wan\"?"),

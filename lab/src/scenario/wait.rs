@@ -7,7 +7,7 @@
 use quorumscope_core::types::{Span, Term};
 use toml::de::DeValue;
 
-use super::document::{Bound, Cue, Fact, MessageKind, Pattern, Selector, Wait};
+use super::document::{Bound, Cue, Fact, Pattern, Selector, Wait};
 use super::error::ScenarioError;
 use super::print::{fact, quote, span, targets};
 use super::read::Names;
@@ -118,7 +118,7 @@ pub(super) fn print(wait: &Wait) -> Vec<String> {
     let cue = wait.cue.as_ref().map(|cue| match cue {
         Cue::Facts(facts) => format!("when = {}", print_facts(facts)),
         Cue::Message { arrives, pattern } => {
-            let kind = quote(pattern.kind.map_or(ANY, MessageKind::name));
+            let kind = quote(pattern.kind.unwrap_or(ANY));
             let side = |name: &str, ends: &Vec<Selector>| match ends.is_empty() {
                 true => String::new(),
                 false => format!(", {name} = {}", targets(ends)),
@@ -173,7 +173,7 @@ pub(super) fn text(wait: &Wait) -> String {
 
 /// A message by what a pattern says of it.
 pub(super) fn message_text(pattern: &Pattern) -> String {
-    let kind = pattern.kind.map_or("message", MessageKind::name);
+    let kind = pattern.kind.unwrap_or("message");
     let side = |word: &str, ends: &[Selector]| match ends.is_empty() {
         true => String::new(),
         false => format!(" {word} {}", sentence::all_of(ends, "")),

@@ -10,7 +10,7 @@ use quorumscope_core::crypto::Claim;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
-use quorumscope_core::protocols::raft::{self, Raft};
+use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::record::{AnyHard, AnyMessage, NodeStatus, Role};
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
@@ -249,8 +249,8 @@ macro_rules! one_of {
                 }
             }
 
-            fn own_config(settings: &raft::Config<Switches>) -> Option<AnyConfig> {
-                Some(AnyConfig::Raft(settings.clone()))
+            fn own_config(config: AnyConfig) -> Option<AnyConfig> {
+                Some(config)
             }
 
             fn given(term: Term, voted_for: Option<NodeId>) -> Option<AnyHard> {

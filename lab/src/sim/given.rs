@@ -36,17 +36,17 @@ pub struct Impossible {
 }
 
 /// Whether a run begins with anything else than empty stores.
-fn is_given<C>(own: &[NodeSetup<C>]) -> bool {
+fn is_given(own: &[NodeSetup]) -> bool {
     own.iter().any(|node| !node.log.is_empty() || node.term.is_some() || node.voted_for.is_some())
 }
 
 /// The highest term in any log: nodes that say no other are in it.
-fn highest<C>(own: &[NodeSetup<C>]) -> Term {
+fn highest(own: &[NodeSetup]) -> Term {
     own.iter().filter_map(|node| node.log.last()).max().copied().unwrap_or_default()
 }
 
 /// Refuses what cannot be.
-pub(crate) fn check<C>(own: &[NodeSetup<C>], voters: &[NodeId], committed: LogIndex) -> Result<(), Impossible> {
+pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), Impossible> {
     for (place, node) in own.iter().enumerate() {
         check_node(node).map_err(|why| Impossible { node: Some(node.node), why })?;
         for other in own.iter().take(place) {
@@ -57,7 +57,7 @@ pub(crate) fn check<C>(own: &[NodeSetup<C>], voters: &[NodeId], committed: LogIn
     check_committed(own, voters, committed).map_err(|why| Impossible { node: None, why })
 }
 
-fn check_node<C>(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup<C>) -> Result<(), String> {
+fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Result<(), String> {
     if log.len() > MAX_GIVEN {
         return Err(format!("the log of {node} begins with {} entries, and may with {MAX_GIVEN}", log.len()));
     }
@@ -85,7 +85,7 @@ fn beginnings(log: &[Term]) -> impl Iterator<Item = (Term, u64, Term)> {
 }
 
 /// Two logs agree on where the leader of each term began to write.
-fn check_pair<C>(one: &NodeSetup<C>, other: &NodeSetup<C>) -> Result<(), String> {
+fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
     for (term, here, before) in beginnings(&one.log) {
         let Some((_, there, earlier)) = beginnings(&other.log).find(|(same, ..)| *same == term) else { continue };
         let (one, other, term) = (one.node, other.node, term.0);
@@ -107,7 +107,7 @@ fn check_pair<C>(one: &NodeSetup<C>, other: &NodeSetup<C>) -> Result<(), String>
 }
 
 /// No term in which there are entries may get a second leader.
-fn check_elections<C>(own: &[NodeSetup<C>], voters: &[NodeId]) -> Result<(), Impossible> {
+fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), Impossible> {
     let highest = highest(own);
     let standing = |voter: &NodeId| {
         let node = own.iter().find(|node| node.node == *voter);
@@ -133,9 +133,9 @@ fn check_elections<C>(own: &[NodeSetup<C>], voters: &[NodeId]) -> Result<(), Imp
 }
 
 /// The first log that holds what a quorum holds at this index.
-fn holder<'a, C>(own: &'a [NodeSetup<C>], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup<C>> {
+fn holder<'a>(own: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
-    let same = |node: &NodeSetup<C>, voter: NodeId| {
+    let same = |node: &NodeSetup, voter: NodeId| {
         let other = own.iter().find(|other| other.node == voter);
         other.and_then(|other| term_at(other, index)) == term_at(node, index)
     };
@@ -143,12 +143,12 @@ fn holder<'a, C>(own: &'a [NodeSetup<C>], voters: &[NodeId], index: LogIndex) ->
     holding.find(|node| quorum.is_quorum(|voter| same(node, voter)))
 }
 
-fn term_at<C>(node: &NodeSetup<C>, index: LogIndex) -> Option<Term> {
+fn term_at(node: &NodeSetup, index: LogIndex) -> Option<Term> {
     node.log.get(usize::try_from(index.0).ok()?.checked_sub(1)?).copied()
 }
 
 /// What is committed is held by a quorum, and by everybody who has heard a later leader (Leader Completeness).
-fn check_committed<C>(own: &[NodeSetup<C>], voters: &[NodeId], index: LogIndex) -> Result<(), String> {
+fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Result<(), String> {
     if index == LogIndex::ZERO {
         return Ok(());
     }

@@ -42,11 +42,11 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::record::{Command, NodeStatus, Record};
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time};
 
-use any_subject::{AnyConfig, AnyProtocol};
+pub(crate) use any_subject::AnyConfig;
+use any_subject::AnyProtocol;
 pub(crate) use client::{see_asked, see_heard};
 pub use clock::TRUE_RATE_PPM;
 pub use coverage::Coverage;
@@ -57,7 +57,7 @@ pub(crate) use fault::MAX_RATE_PPM;
 pub(crate) use given::check as check_given;
 pub use given::{Impossible, MAX_GIVEN};
 pub(crate) use network::choose_copy;
-pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, ProtocolSetup, Setup, SetupError, Workload};
+pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
 pub use standing::Standing;
 pub(crate) use subject::{Asks, Replica, Subject};
 pub(crate) use transit::Passing;
@@ -114,24 +114,8 @@ pub struct NodeFace<'a> {
 /// Validates a setup. Returns the protocol's configuration, and the keys if its nodes sign.
 fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Trust>), SetupError> {
     setup.validate()?;
-    Ok(match setup.protocol.clone() {
-        ProtocolSetup::Raft(config) => (AnyConfig::Raft(config), None),
-        ProtocolSetup::Pbft(settings, rules) => {
-            let trust = Trust::new(setup, settings.cluster);
-            (AnyConfig::Pbft(pbft::Config::new(settings, rules, trust.signers())?), Some(trust))
-        }
-        ProtocolSetup::HotStuff(voters, settings, rules) => {
-            let trust = Trust::new(setup, CLUSTER);
-            let config =
-                hotstuff::Config { settings, ..hotstuff::Config::new(CLUSTER, voters, trust.signers(), rules) };
-            config.validate()?;
-            (AnyConfig::HotStuff(config), Some(trust))
-        }
-        ProtocolSetup::Hybrid(settings, rules) => {
-            let trust = Trust::new(setup, settings.bft.cluster);
-            (AnyConfig::Hybrid(hybrid::Config::new(settings, rules, trust.signers())?), Some(trust))
-        }
-    })
+    let trust = setup.protocol.signs().then(|| Trust::new(setup, CLUSTER));
+    Ok((setup.settings.of(setup.protocol).configure(setup), trust))
 }
 
 /// Does one thing to whichever world it is.

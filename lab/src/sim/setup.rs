@@ -1,30 +1,19 @@
 //! What does a run start from?
 
+use std::sync::Arc;
+
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::protocols::raft;
-use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
+use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term};
 
 use super::clock::TRUE_RATE_PPM;
 use super::given::{self, Impossible};
 pub use super::network::{Between, Network};
-use crate::keys::Scheme;
-
-/// The protocol of a run, with its settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ProtocolSetup {
-    /// Raft, with rules that can be switched off.
-    Raft(raft::Config<Switches>),
-    /// PBFT, with rules that can be switched off.
-    Pbft(pbft::Settings, Switches),
-    /// HotStuff among these voters, with rules that can be switched off.
-    HotStuff(Vec<NodeId>, hotstuff::Settings, Switches),
-    /// The hybrid, with rules that can be switched off.
-    Hybrid(hybrid::Settings, Switches),
-}
+use crate::keys::{Keys, Scheme};
+use crate::protocols::{ProtocolName, Settings};
 
 /// Everything a run starts from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +21,13 @@ pub struct Setup {
     /// What people call it.
     pub name: String,
     /// The protocol.
-    pub protocol: ProtocolSetup,
+    pub protocol: ProtocolName,
+    /// Its settings.
+    pub settings: Settings,
+    /// The initial voters, sorted.
+    pub voters: Vec<NodeId>,
+    /// Which rules hold.
+    pub rules: Switches,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
     /// Which node stands in which zone, sorted.
@@ -50,18 +45,18 @@ pub struct Setup {
     /// What the log drives.
     pub machine: MachineSetup,
     /// What single nodes have of their own.
-    pub own: Vec<NodeSetup<raft::Config<Switches>>>,
+    pub own: Vec<NodeSetup>,
     /// Up to this index, the logs that the run begins with are committed.
     pub committed: LogIndex,
 }
 
 /// What one node has of its own: settings, disk, clock, and in Raft what stands on its disk when the run begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeSetup<C> {
+pub struct NodeSetup {
     /// Which node.
     pub node: NodeId,
-    /// Its settings of Raft; `None` for those of all.
-    pub settings: Option<C>,
+    /// Its settings; `None` for those of all.
+    pub settings: Option<Settings>,
     /// How long its syncs take; `None` for as long as everywhere.
     pub disk: Option<(Span, Span)>,
     /// How far its clocks are ahead.
@@ -76,19 +71,12 @@ pub struct NodeSetup<C> {
     pub voted_for: Option<NodeId>,
 }
 
-impl<C> NodeSetup<C> {
+impl NodeSetup {
     /// A node like all others.
     #[must_use]
     pub fn of(node: NodeId) -> Self {
         let (skew, rate_ppm) = (Span(0), TRUE_RATE_PPM);
         Self { node, settings: None, disk: None, skew, rate_ppm, log: Vec::new(), term: None, voted_for: None }
-    }
-
-    /// The same with settings in another form.
-    pub(crate) fn with_settings<D>(&self, convert: impl FnOnce(&C) -> D) -> NodeSetup<D> {
-        let settings = self.settings.as_ref().map(convert);
-        let Self { node, settings: _, disk, skew, rate_ppm, ref log, term, voted_for } = *self;
-        NodeSetup { node, settings, disk, skew, rate_ppm, log: log.clone(), term, voted_for }
     }
 }
 
@@ -119,6 +107,11 @@ pub struct ClientSetup {
 }
 
 impl ClientSetup {
+    /// How its workload reads; `None` through the log.
+    pub(crate) fn reads(&self) -> Option<ReadHow> {
+        self.workload?.reads
+    }
+
     /// A client that acts by hand only.
     #[must_use]
     pub fn by_hand(id: ClientId) -> Self {
@@ -186,24 +179,21 @@ pub enum SetupError {
     /// The client could not wait.
     #[error("timeout and pause of {0} must be above zero")]
     Impatient(ClientId),
-    /// A lease rests on voters that keep still.
-    #[error("{0} reads by lease, and a lease needs check_quorum = true")]
-    LeaseWithoutCheckQuorum(ClientId),
-    /// A lease rests on voters that keep still for as long as it lasts.
-    #[error("{0} reads by lease, and a lease needs the same shortest election timeout at all nodes")]
-    LeaseOfUnequalTimeouts(ClientId),
+    /// The settings do not make a lease safe.
+    #[error("{0} reads by lease, and a lease needs {1}")]
+    Lease(ClientId, &'static str),
+    /// The protocol does not serve this kind of read.
+    #[error("{1} does not serve the reads of {0}: write reads = \"log\"")]
+    UnsupportedReads(ClientId, &'static str),
     /// The logs that the run is to begin with are impossible.
     #[error(transparent)]
     Given(#[from] Impossible),
-    /// The protocol's settings make no sense.
-    #[error(transparent)]
-    Raft(#[from] raft::ConfigError),
-    /// The protocol's settings make no sense.
-    #[error(transparent)]
-    Pbft(#[from] pbft::ConfigError),
-    /// The protocol's settings make no sense.
-    #[error(transparent)]
-    HotStuff(#[from] hotstuff::ConfigError),
+    /// The protocol's settings are invalid.
+    #[error("{0}")]
+    Settings(String),
+    /// The list of voters is invalid.
+    #[error("a run needs at least one voter, and voters must be sorted and named once each")]
+    Voters,
     /// What nodes that may lie read of themselves proves nothing.
     #[error(
         "{0} reads beside the log, and {1} answers through the log alone: f+1 laggards and liars could agree on an old value"
@@ -216,8 +206,8 @@ impl SetupError {
     pub(crate) fn client(&self) -> Option<ClientId> {
         match self {
             Self::Impatient(client)
-            | Self::LeaseWithoutCheckQuorum(client)
-            | Self::LeaseOfUnequalTimeouts(client)
+            | Self::Lease(client, _)
+            | Self::UnsupportedReads(client, _)
             | Self::ReadsBesideLog(client, _) => Some(*client),
             _ => None,
         }
@@ -269,55 +259,31 @@ impl Setup {
                 workload.ttl.map_or(Ok(()), |ttl| check_range("time to live", ttl))?;
             }
         }
-        match &self.protocol {
-            ProtocolSetup::Raft(config) => {
-                config.validate()?;
-                let by_lease = |client: &&ClientSetup| {
-                    client.workload.is_some_and(|workload| workload.reads == Some(ReadHow::Lease))
-                };
-                let own = || self.own.iter().filter_map(|own| own.settings.as_ref());
-                own().try_for_each(raft::Config::validate)?;
-                given::check(&self.own, &config.voters, self.committed)?;
-                if let Some(client) = self.clients.iter().find(by_lease) {
-                    if !config.check_quorum || own().any(|settings| !settings.check_quorum) {
-                        return Err(SetupError::LeaseWithoutCheckQuorum(client.id));
-                    }
-                    if own().any(|settings| settings.election_timeout.0 != config.election_timeout.0) {
-                        return Err(SetupError::LeaseOfUnequalTimeouts(client.id));
-                    }
-                }
-                self.knows(&config.voters)
-            }
-            ProtocolSetup::Pbft(settings, _) => {
-                settings.validate()?;
-                self.reads_through_the_log("pbft")?;
-                self.knows(&settings.voters)
-            }
-            ProtocolSetup::Hybrid(settings, _) => {
-                settings.bft.validate()?;
-                self.reads_through_the_log("hybrid")?;
-                self.knows(&settings.bft.voters)
-            }
-            ProtocolSetup::HotStuff(voters, settings, _) => {
-                settings.validate()?;
-                self.reads_through_the_log("hotstuff")?;
-                self.knows(voters)
-            }
-        }
+        self.validate_protocol()
     }
 
-    fn knows(&self, voters: &[NodeId]) -> Result<(), SetupError> {
-        match voters.iter().find(|voter| !self.nodes.contains(voter)) {
-            Some(voter) => Err(SetupError::UnknownVoter(*voter)),
-            None => Ok(()),
+    fn validate_protocol(&self) -> Result<(), SetupError> {
+        let protocol = self.protocol;
+        if self.voters.is_empty() || !self.voters.is_sorted_by(|a, b| a < b) {
+            return Err(SetupError::Voters);
         }
+        if let Some(voter) = self.voters.iter().find(|voter| !self.nodes.contains(voter)) {
+            return Err(SetupError::UnknownVoter(*voter));
+        }
+        if let Some(client) = self.clients.iter().find(|client| client.reads().is_some_and(|how| !protocol.reads(how)))
+        {
+            let error = if protocol.signs() { SetupError::ReadsBesideLog } else { SetupError::UnsupportedReads };
+            return Err(error(client.id, protocol.name()));
+        }
+        for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
+            settings.of(protocol).check().map_err(SetupError::Settings)?;
+            settings.of(protocol).check_run(self)?;
+        }
+        Ok(given::check(&self.own, &self.voters, self.committed)?)
     }
 
-    fn reads_through_the_log(&self, protocol: &'static str) -> Result<(), SetupError> {
-        let beside = |client: &&ClientSetup| client.workload.is_some_and(|workload| workload.reads.is_some());
-        match self.clients.iter().find(beside) {
-            Some(client) => Err(SetupError::ReadsBesideLog(client.id, protocol)),
-            None => Ok(()),
-        }
+    /// Where each node finds its key.
+    pub(crate) fn signers(&self) -> Arc<dyn Signers> {
+        super::signers_of(Keys::new(self.seed, self.signer))
     }
 }

@@ -7,7 +7,6 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::{Epochs, Instance, Seen};
@@ -80,9 +79,8 @@ pub(crate) trait Subject: Deceive {
     /// Counts what a message that it sends exercises.
     fn count_sent(&self, message: &Self::Message, config: &Self::Config, coverage: &mut Coverage);
 
-    /// The settings of one node as its configuration; `None` where all nodes have the same.
-    fn own_config(settings: &raft::Config<Switches>) -> Option<Self::Config> {
-        let _ = settings;
+    /// One node's own configuration. Only a type that has a world of its own implements it.
+    fn own_config(_config: super::AnyConfig) -> Option<Self::Config> {
         None
     }
 

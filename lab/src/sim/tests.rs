@@ -4,7 +4,7 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::protocols::raft::{Config, Snapshots, Switches};
+use quorumscope_core::protocols::raft::{Snapshots, Switches};
 use quorumscope_core::record::{Body, Command, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
@@ -20,9 +20,14 @@ fn setup(seed: u64) -> Setup {
     let workload = Workload::of(200, 3, (Span(1_000), Span(20_000)));
     let client = |id| ClientSetup::by_hand(ClientId(id));
     let snapshots = Snapshots { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..Snapshots::default() };
+    let mut settings = crate::protocols::Settings::default();
+    settings.raft.config.snapshots = snapshots;
     Setup {
         name: "test".into(),
-        protocol: ProtocolSetup::Raft(Config { snapshots, ..Config::new(nodes.clone(), Switches::all_on()) }),
+        protocol: crate::protocols::ProtocolName::Raft,
+        settings,
+        voters: nodes.clone(),
+        rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
         nodes,
@@ -320,8 +325,7 @@ fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
 fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
     let broken = (0..20).any(|seed| {
         let mut setup = setup(seed);
-        let ProtocolSetup::Raft(config) = &mut setup.protocol else { unreachable!("a setup of Raft") };
-        config.rules = Switches::all_on().without(Rule::MajorityQuorum);
+        setup.rules = Switches::all_on().without(Rule::MajorityQuorum);
         let mut simulation = Simulation::new(setup).expect("valid");
         faulty(&mut simulation, seed, Time(10_000_000), |_| {});
         !simulation.violations().is_empty()

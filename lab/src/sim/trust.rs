@@ -68,11 +68,6 @@ impl Trust {
         self.verifier = verifier;
     }
 
-    /// Where each node finds its own key.
-    pub(crate) fn signers(&self) -> Arc<dyn Signers> {
-        signers_of(self.keys)
-    }
-
     /// Which cluster statements name.
     pub(crate) fn cluster(&self) -> u64 {
         self.cluster

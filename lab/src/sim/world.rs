@@ -183,7 +183,9 @@ where
         };
         let node = |id: &NodeId| Node {
             id: *id,
-            config: own(*id).and_then(|own| P::own_config(own.settings.as_ref()?)).map(Arc::new),
+            config: own(*id)
+                .and_then(|own| P::own_config(own.settings.as_ref()?.of(setup.protocol).configure(&setup)))
+                .map(Arc::new),
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
             clock: own(*id).map_or_else(Clock::new, |own| Clock::of(own.skew, own.rate_ppm)),

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::protocols::raft::{Config, Switches};
+use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
 
 use super::{file, narrate, why};
 use crate::scenario::ProtocolName;
-use crate::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup, Simulation, Workload};
+use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
 /// Five nodes, one client, losses; the leader crashes, half is cut off, all is mended.
 fn a_run() -> Vec<Record> {
@@ -17,7 +17,10 @@ fn a_run() -> Vec<Record> {
     let workload = Some(Workload::of(20, 3, think));
     let setup = Setup {
         name: "a run".into(),
-        protocol: ProtocolSetup::Raft(Config::new(nodes.clone(), Switches::all_on())),
+        protocol: ProtocolName::Raft,
+        settings: Default::default(),
+        voters: nodes.clone(),
+        rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
         nodes,

@@ -1,11 +1,11 @@
 //! Claims about moving in time.
 
-use quorumscope_core::protocols::raft::{Config, Switches};
+use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Body, Command};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 use super::timeline::{MarkKind, Timeline};
-use crate::sim::{ClientSetup, MachineSetup, Network, ProtocolSetup, Setup, Simulation, Workload};
+use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 use crate::view::View;
 
 fn run() -> Simulation {
@@ -13,7 +13,10 @@ fn run() -> Simulation {
     let workload = Workload::of(100, 2, (Span(1_000), Span(9_000)));
     let setup = Setup {
         name: "test".into(),
-        protocol: ProtocolSetup::Raft(Config::new(nodes.clone(), Switches::all_on())),
+        protocol: crate::protocols::ProtocolName::Raft,
+        settings: Default::default(),
+        voters: nodes.clone(),
+        rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
         nodes,

@@ -28,7 +28,7 @@ use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::{NodeId, Span, Term};
 
 use crate::keys::{Keys, Scheme};
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 use crate::sim::{CLUSTER, Subject, signers_of};
 use world::World;
 

@@ -14,8 +14,7 @@ use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_lab::scenario::{
-    Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, ProtocolName, RaftSettings, Run, Scenario, Selector,
-    Step, Which,
+    Action, Links, MessageVerb, NodeVerb, Pattern, ProtocolName, Run, Scenario, Selector, Step, Which,
 };
 
 fn teaching(name: &str) -> Scenario {
@@ -46,7 +45,7 @@ fn retell(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
 /// Entries leave the leader only after as long as its disk takes for them, as if it wrote first and sent then.
 fn write_before_sending(scenario: &mut Scenario) {
     let entries = |lasting| {
-        let (from, kind) = (vec![Selector::Node(NodeId(1))], Some(MessageKind::Entries));
+        let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries"));
         Which::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
     let hold = Action::Messages(MessageVerb::Hold, entries(Some(Span::from_millis(260))));
@@ -69,22 +68,24 @@ const CASES: [Case; 72] = [
     }),
     ("who-can-win", "a log that is as long as the others'", |scenario| scenario.own[1].log.truncate(1)),
     ("bridge", "no pre-vote and no check-quorum", |scenario| {
-        (scenario.raft.pre_vote, scenario.raft.check_quorum) = (false, false);
+        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
     }),
-    ("one-way-cut", "no pre-vote", |scenario| scenario.raft.pre_vote = false),
+    ("one-way-cut", "no pre-vote", |scenario| scenario.settings.raft.config.pre_vote = false),
     ("chain-of-three", "no pre-vote and no check-quorum", |scenario| {
-        (scenario.raft.pre_vote, scenario.raft.check_quorum) = (false, false);
+        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
     }),
-    ("hybrid-calm", "PBFT from the beginning", |scenario| scenario.protocol = ProtocolName::Pbft),
+    ("hybrid-calm", "PBFT from the beginning", |scenario| {
+        (scenario.protocol, scenario.settings.pbft) = (ProtocolName::Pbft, scenario.settings.hybrid.bft.clone());
+    }),
     ("hybrid-calm", "timers that run out while a request is on its way", |scenario| {
-        (scenario.pbft.retransmit, scenario.pbft.request_timeout) =
+        (scenario.settings.hybrid.bft.retransmit, scenario.settings.hybrid.bft.request_timeout) =
             (Span::from_millis(1), (Span::from_millis(2), Span::from_millis(2)));
     }),
     ("hybrid-under-attack", "nobody who lies", honest),
     ("hybrid-under-attack", "signs that are forgotten at once", |scenario| scenario.threat.window = Span(10)),
     ("pbft-convicted", "nobody who lies", honest),
-    ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.pbft.evidence = false),
-    ("hotstuff-convicted", "nobody who looks for evidence", |scenario| scenario.hotstuff.evidence = false),
+    ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.settings.pbft.evidence = false),
+    ("hotstuff-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hotstuff.evidence = false),
     ("hotstuff-members", "nobody who takes another's place", |scenario| {
         scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
     }),
@@ -93,11 +94,11 @@ const CASES: [Case; 72] = [
         scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
     }),
     ("hybrid-convicted", "nobody who lies", honest),
-    ("hybrid-convicted", "nobody who looks for evidence", |scenario| scenario.pbft.evidence = false),
+    ("hybrid-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hybrid.bft.evidence = false),
     ("log-repair", "nobody who backs up", |scenario| scenario.rules_off.push(Rule::BackUpOnConflict)),
-    ("batching", "one entry a message", |scenario| scenario.raft.max_entries_per_append = 1),
-    ("batching", "no bound in entries", |scenario| scenario.raft.max_entries_per_append = 1_000),
-    ("batching", "no bound in bytes", |scenario| scenario.raft.max_bytes_per_append = 1 << 20),
+    ("batching", "one entry a message", |scenario| scenario.settings.raft.config.max_entries_per_append = 1),
+    ("batching", "no bound in entries", |scenario| scenario.settings.raft.config.max_entries_per_append = 1_000),
+    ("batching", "no bound in bytes", |scenario| scenario.settings.raft.config.max_bytes_per_append = 1 << 20),
     ("leader-disk", "a leader that writes before it sends", write_before_sending),
     ("workflow", "nobody who creates the case", |scenario| {
         retell(scenario, |text| text.replace("case c1 ", "case c2 "))
@@ -126,8 +127,8 @@ const CASES: [Case; 72] = [
             }
         }
     }),
-    ("snapshot-interval", "no interval", |scenario| scenario.raft.snapshots.interval = Span(0)),
-    ("snapshot-bytes", "no bound in bytes", |scenario| scenario.raft.snapshots.threshold_bytes = 0),
+    ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = Span(0)),
+    ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
     ("replaced-node", "nobody who takes its place", |scenario| {
         let joins = |step: &Step| matches!(&step.action, Some(Action::Members { add, .. }) if !add.is_empty());
         scenario.steps.retain(|step| !joins(step));
@@ -150,13 +151,13 @@ const CASES: [Case; 72] = [
     }),
     ("class-of-a-command", "all of the client's relaxed", |scenario| scenario.clients[0].class = Class::Relaxed),
     ("leaders-disk-hangs", "a leader that leads on", |scenario| scenario.rules_off.push(Rule::LeaderDiskWorks)),
-    ("check-quorum", "check-quorum off", |scenario| scenario.raft.check_quorum = false),
+    ("check-quorum", "check-quorum off", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("check-quorum", "its rule off", |scenario| scenario.rules_off.push(Rule::CheckQuorum)),
     ("transfer", "no transfer asked for", |scenario| {
         scenario.steps.retain(|step| !matches!(step.action, Some(Action::Transfer { .. })));
     }),
     ("transfer", "no deadline", |scenario| scenario.rules_off.push(Rule::TransferHasDeadline)),
-    ("reads", "no lease", |scenario| scenario.raft.check_quorum = false),
+    ("reads", "no lease", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("reads", "stale reads only", |scenario| {
         for step in &mut scenario.steps {
             if let Some(Action::Read { how, .. }) = &mut step.action {
@@ -219,7 +220,7 @@ const CASES: [Case; 72] = [
     ("snapshot", "no snapshots", |scenario| {
         scenario.steps.retain(|step| !matches!(step.action, Some(Action::Nodes(NodeVerb::Snapshot, _))));
     }),
-    ("snapshot", "snapshots that are too long", |scenario| scenario.raft.snapshots.max_bytes = 40),
+    ("snapshot", "snapshots that are too long", |scenario| scenario.settings.raft.config.snapshots.max_bytes = 40),
     ("ttl", "no time to live", |scenario| {
         for step in &mut scenario.steps {
             if let Some(Action::Propose { operation: AnyCommand::Kv(operation), .. }) = &mut step.action
@@ -232,15 +233,18 @@ const CASES: [Case; 72] = [
     ("session-expires", "sessions that last", |scenario| scenario.machine.session_timeout = None),
     ("retry-applied-once", "no sessions", |scenario| scenario.rules_off.push(Rule::ExactlyOnce)),
     ("unknown-outcome", "a client that never gives up", |scenario| scenario.clients[0].attempts = 0),
-    ("overload", "no bound on what is uncommitted", |scenario| scenario.raft.max_uncommitted_bytes = 1 << 20),
-    ("overload", "no bound on an entry", |scenario| {
-        (scenario.raft.max_uncommitted_bytes, scenario.raft.max_entry_bytes) = (100, 100);
+    ("overload", "no bound on what is uncommitted", |scenario| {
+        scenario.settings.raft.config.max_uncommitted_bytes = 1 << 20
     }),
-    ("window", "no window", |scenario| scenario.raft.max_bytes_in_flight = 1 << 20),
+    ("overload", "no bound on an entry", |scenario| {
+        (scenario.settings.raft.config.max_uncommitted_bytes, scenario.settings.raft.config.max_entry_bytes) =
+            (100, 100);
+    }),
+    ("window", "no window", |scenario| scenario.settings.raft.config.max_bytes_in_flight = 1 << 20),
     ("fast-path", "critical commands only", |scenario| scenario.clients[0].class = Class::Critical),
-    ("leader-zones", "no zones", |scenario| scenario.raft.leader_zones.clear()),
-    ("leader-zones", "one zone only", |scenario| scenario.raft.leader_zones.truncate(1)),
-    ("wide-area", "the profile of a local network", |scenario| scenario.raft = RaftSettings::default()),
+    ("leader-zones", "no zones", |scenario| scenario.settings.raft.config.leader_zones.clear()),
+    ("leader-zones", "one zone only", |scenario| scenario.settings.raft.config.leader_zones.truncate(1)),
+    ("wide-area", "the profile of a local network", |scenario| scenario.settings = Default::default()),
 ];
 
 #[test]
@@ -269,10 +273,10 @@ fn each_profile_elects_one_leader_and_commits_over_its_own_links() {
     };
     for (profile, seed) in raft::Profile::ALL.into_iter().flat_map(|profile| (0..50).map(move |seed| (profile, seed))) {
         let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
-        scenario.raft = RaftSettings::of(profile);
+        scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::of(profile);
         let (shortest, longest) = links(profile);
         scenario.network.latency = (Span::from_millis(shortest), Span::from_millis(longest));
-        let elected = Time(scenario.raft.election_timeout.1.0 * 4);
+        let elected = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
         scenario.until = Time(elected.0 * 5);
         let operation = Operation::Set { key: "x".into(), value: "1".into() };
         let proposal =
@@ -338,7 +342,7 @@ fn a_node_behind_a_link_that_works_in_one_direction_never_disturbs_a_healthy_lea
 fn without_pre_vote_and_check_quorum_a_node_that_hears_nobody_deposes_a_healthy_leader() {
     let deposed = |seed: &u64| {
         let (mut scenario, cut) = with_one_way_cut(*seed);
-        (scenario.raft.pre_vote, scenario.raft.check_quorum) = (false, false);
+        (scenario.settings.raft.config.pre_vote, scenario.settings.raft.config.check_quorum) = (false, false);
         !keeps_its_leader(&scenario, cut)
     };
     let deposed = (0..100).filter(deposed).count();

@@ -16,7 +16,7 @@ fn scenario() -> Scenario {
 fn snapshots_at_a_threshold_keep_every_log_short_and_every_entry_known() {
     let mut scenario = scenario();
     scenario.steps.retain(|step| !matches!(step.action, Some(Action::Nodes(NodeVerb::Snapshot, _))));
-    scenario.raft.snapshots.threshold = 4;
+    scenario.settings.raft.config.snapshots.threshold = 4;
     scenario.expect.clear();
     let mut run = Run::new(&scenario).expect("settings that can run");
     let mut view = View::default();

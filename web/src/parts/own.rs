@@ -143,7 +143,7 @@ mod tests {
                         let choice = Choice { protocol, machine, profile, voters, spare };
                         let scenario = Scenario::from_toml(&choice.toml()).expect("it can be read");
                         assert_eq!((scenario.protocol, scenario.machine.kind), (protocol, machine));
-                        assert!(!has_profiles(protocol) || scenario.raft.profile == profile);
+                        assert!(!has_profiles(protocol) || scenario.settings.profile(protocol) == Some(profile));
                         assert_eq!(
                             (scenario.voters.len(), scenario.nodes.len()),
                             (voters as usize, (voters + spare) as usize)

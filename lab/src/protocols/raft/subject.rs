@@ -2,7 +2,7 @@
 
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::{self, HardState, Message, Raft};
+use quorumscope_core::protocols::raft::{HardState, Message, Raft};
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
@@ -10,7 +10,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use crate::adversary::Deceive;
 pub(crate) use crate::check::property::RAFT as PROPERTIES;
 use crate::check::{Checks, RaftChecks};
-use crate::sim::{Coverage, Subject};
+use crate::sim::{AnyConfig, Coverage, Subject};
 
 /// A simulated node.
 pub(crate) type Node = Raft<Switches>;
@@ -54,8 +54,8 @@ impl Subject for Node {
         coverage.sent(message, self.log(), config);
     }
 
-    fn own_config(settings: &raft::Config<Switches>) -> Option<Self::Config> {
-        Some(settings.clone())
+    fn own_config(config: AnyConfig) -> Option<Self::Config> {
+        if let AnyConfig::Raft(config) = config { Some(config) } else { None }
     }
 
     fn given(current_term: Term, voted_for: Option<NodeId>) -> Option<HardState> {

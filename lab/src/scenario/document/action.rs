@@ -11,6 +11,7 @@ use quorumscope_core::types::{ClientId, Span};
 
 use super::{Fact, ProtocolName, Selector, Targets};
 use crate::adversary::Trick;
+use crate::protocols::Feature;
 
 /// What a step does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,40 +127,29 @@ impl Action {
     /// What a protocol would need to carry it out, where it has none.
     #[must_use]
     pub fn is_missing_in(&self, protocol: ProtocolName) -> Option<&'static str> {
-        let of_raft = match self {
-            Self::Byzantine { .. } if !protocol.signs() => return Some("liars: its nodes believe each other"),
-            Self::Byzantine { tricks, .. } => {
-                return tricks.iter().find(|trick| !trick.fits(protocol)).map(|trick| trick.name());
+        let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
+        match self {
+            Self::Byzantine { .. } if !protocol.signs() => Some("liars: its nodes believe each other"),
+            Self::Members { add, observe, demote, .. } => {
+                let learners =
+                    needs(Feature::Learners, "learners and observers: its voters change at once (promote, remove)");
+                if observe.is_empty() {
+                    learners.filter(|_| !add.is_empty() || !demote.is_empty())
+                } else {
+                    learners.or(needs(Feature::Observers, "observers"))
+                }
             }
-            Self::Members { add, observe, demote, .. } if protocol.has_epochs() => {
-                let only = "learners and observers: its voters change at once (promote, remove)";
-                return [add, observe, demote].into_iter().any(|nodes| !nodes.is_empty()).then_some(only);
+            Self::Subscribe { .. } => needs(Feature::Edges, "edges"),
+            Self::Transfer { .. } => needs(Feature::Transfers, "transfer of leadership: a timeout changes the leader"),
+            Self::Read { .. } if !protocol.supports(Feature::IndexReads) => Some("reads beside the log"),
+            Self::Read { how, .. } if !protocol.reads(*how) => Some("such reads: write how = \"index\""),
+            Self::Propose { class: Some(Class::Relaxed), .. } => {
+                needs(Feature::EarlyAnswers, "early answers: a client waits for the commit")
             }
-            Self::Members { .. } => "changes of members",
-            Self::Subscribe { .. } => "edges",
-            Self::Transfer { .. } => "transfer of leadership: views change when their time has come",
-            Self::Read { .. } => "reads beside the log",
-            Self::Propose { class: Some(Class::Relaxed), .. } => "early answers: clients believe f+1 that agree",
-            Self::Nodes(NodeVerb::Snapshot, _) => "snapshots by hand: they are made at checkpoints",
-            Self::Partition(_)
-            | Self::Heal
-            | Self::Nodes(..)
-            | Self::Bridge(_)
-            | Self::Cut(_)
-            | Self::Mend(_)
-            | Self::Messages(..)
-            | Self::Propose { .. }
-            | Self::Skew { .. }
-            | Self::Drift { .. }
-            | Self::Disk { .. }
-            | Self::Loss(_)
-            | Self::Duplication(_)
-            | Self::Latency(_)
-            | Self::Expect(_) => return None,
-        };
-        match protocol {
-            ProtocolName::Raft => None,
-            ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid => Some(of_raft),
+            Self::Nodes(NodeVerb::Snapshot, _) => {
+                needs(Feature::ManualSnapshots, "snapshots by hand: they are made at checkpoints")
+            }
+            _ => None,
         }
     }
 }
@@ -281,149 +271,7 @@ pub struct Pattern {
     /// To one of these; empty fits all.
     pub to: Targets,
     /// Of this kind.
-    pub kind: Option<MessageKind>,
+    pub kind: Option<&'static str>,
     /// For how long messages that leave later are treated alike.
     pub lasting: Option<Span>,
-}
-
-/// What a message is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MessageKind {
-    /// A pre-vote request.
-    PreVote,
-    /// Its answer.
-    PreVoteReply,
-    /// A vote request.
-    RequestVote,
-    /// Its answer.
-    RequestVoteReply,
-    /// An append, with entries or without. Hybrid: of the two rounds' leader.
-    AppendEntries,
-    /// An append without entries.
-    Heartbeat,
-    /// An append with entries.
-    Entries,
-    /// The answer to an append.
-    AppendEntriesReply,
-    /// A client's request.
-    Request,
-    /// An answer to a client.
-    Answer,
-    /// A part of a snapshot, or a question how much of it has arrived.
-    InstallSnapshot,
-    /// Its answer.
-    InstallSnapshotReply,
-    /// A follower asks for a read index.
-    ReadIndex,
-    /// Its answer.
-    ReadIndexReply,
-    /// The leader asks a follower to campaign.
-    TimeoutNow,
-    /// A leader's order to a feeder.
-    Relay,
-    /// PBFT: the primary orders a batch.
-    PrePrepare,
-    /// PBFT: the first vote on it.
-    Prepare,
-    /// PBFT: the second vote.
-    Commit,
-    /// PBFT, HotStuff: a state, by its hash.
-    Checkpoint,
-    /// PBFT: a replica leaves its view.
-    ViewChange,
-    /// PBFT: a view begins. Hybrid: a term begins.
-    NewView,
-    /// HotStuff: a leader's block.
-    Proposal,
-    /// HotStuff: a vote for it. Hybrid: a vote for a term.
-    Vote,
-    /// HotStuff: a quorum's votes.
-    Certificate,
-    /// HotStuff: a view is given up.
-    Timeout,
-    /// HotStuff: a quorum's timeouts.
-    TimeoutCertificate,
-    /// PBFT, HotStuff, hybrid: everything for whoever has missed something, questions included.
-    CatchUp,
-    /// Hybrid: replicas would like another term.
-    Wish,
-    /// Hybrid: replicas feel threatened.
-    Alarm,
-    /// Hybrid: a replica has ended the two rounds, or what PBFT begins with is decided.
-    Stop,
-}
-
-impl MessageKind {
-    /// All of them.
-    pub const ALL: [Self; 31] = [
-        Self::PreVote,
-        Self::PreVoteReply,
-        Self::RequestVote,
-        Self::RequestVoteReply,
-        Self::AppendEntries,
-        Self::Heartbeat,
-        Self::Entries,
-        Self::AppendEntriesReply,
-        Self::Request,
-        Self::Answer,
-        Self::InstallSnapshot,
-        Self::InstallSnapshotReply,
-        Self::ReadIndex,
-        Self::ReadIndexReply,
-        Self::TimeoutNow,
-        Self::Relay,
-        Self::PrePrepare,
-        Self::Prepare,
-        Self::Commit,
-        Self::Checkpoint,
-        Self::ViewChange,
-        Self::NewView,
-        Self::Proposal,
-        Self::Vote,
-        Self::Certificate,
-        Self::Timeout,
-        Self::TimeoutCertificate,
-        Self::CatchUp,
-        Self::Wish,
-        Self::Alarm,
-        Self::Stop,
-    ];
-
-    /// As it is written.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::PreVote => "pre-vote",
-            Self::PreVoteReply => "pre-vote-reply",
-            Self::RequestVote => "request-vote",
-            Self::RequestVoteReply => "request-vote-reply",
-            Self::AppendEntries => "append-entries",
-            Self::Heartbeat => "heartbeat",
-            Self::Entries => "entries",
-            Self::AppendEntriesReply => "append-entries-reply",
-            Self::Request => "request",
-            Self::Answer => "answer",
-            Self::InstallSnapshot => "install-snapshot",
-            Self::InstallSnapshotReply => "install-snapshot-reply",
-            Self::ReadIndex => "read-index",
-            Self::ReadIndexReply => "read-index-reply",
-            Self::TimeoutNow => "timeout-now",
-            Self::Relay => "relay",
-            Self::PrePrepare => "pre-prepare",
-            Self::Prepare => "prepare",
-            Self::Commit => "commit",
-            Self::Checkpoint => "checkpoint",
-            Self::ViewChange => "view-change",
-            Self::NewView => "new-view",
-            Self::Proposal => "proposal",
-            Self::Vote => "vote",
-            Self::Certificate => "certificate",
-            Self::Timeout => "timeout",
-            Self::TimeoutCertificate => "timeout-certificate",
-            Self::CatchUp => "catch-up",
-            Self::Wish => "wish",
-            Self::Alarm => "alarm",
-            Self::Stop => "stop",
-        }
-    }
 }

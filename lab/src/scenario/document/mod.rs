@@ -10,15 +10,15 @@
 mod action;
 mod expect;
 
-use quorumscope_core::protocols::hybrid::threat;
-use quorumscope_core::protocols::raft::{self, Rule, Snapshots};
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
-pub use action::{Action, Links, MessageKind, MessageVerb, NodeVerb, Pattern, READS, Which, read_name};
+pub use action::{Action, Links, MessageVerb, NodeVerb, Pattern, READS, Which, read_name};
 pub use expect::{Bound, Commit, Expect, Fact, Told, When};
 
 use crate::keys::Scheme;
+pub use crate::protocols::ProtocolName;
+use crate::protocols::Settings;
 use crate::sim::{ClientSetup, MachineSetup, Network, NodeSetup};
 
 /// Most nodes that one run may have: quorums and pictures beyond that teach nothing new.
@@ -52,18 +52,12 @@ pub struct Scenario {
     pub disk: (Span, Span),
     /// What the log drives.
     pub machine: MachineSetup,
-    /// Raft's settings.
-    pub raft: RaftSettings,
-    /// Settings of PBFT and of the hybrid, which goes over to it, but for the voters, which are the run's.
-    pub pbft: pbft::Settings,
-    /// HotStuff's settings.
-    pub hotstuff: hotstuff::Settings,
-    /// When replicas of the hybrid feel threatened.
-    pub threat: threat::Settings,
+    /// The protocol's settings.
+    pub settings: Settings,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
     /// What single nodes have of their own, sorted: settings, disk, clock, and in Raft what stands on their disks.
-    pub own: Vec<NodeSetup<RaftSettings>>,
+    pub own: Vec<NodeSetup>,
     /// Up to this index, the logs that the run begins with are committed.
     pub committed: LogIndex,
     /// Rules that are switched off, sorted.
@@ -74,112 +68,6 @@ pub struct Scenario {
     pub steps: Vec<Step>,
     /// What is expected.
     pub expect: Vec<Expect>,
-}
-
-/// A protocol by name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProtocolName {
-    /// Raft.
-    Raft,
-    /// PBFT.
-    Pbft,
-    /// Chained HotStuff.
-    HotStuff,
-    /// Two signed rounds, which go over to PBFT under threat.
-    Hybrid,
-}
-
-impl ProtocolName {
-    /// All protocols that can run.
-    pub const ALL: [Self; 4] = [Self::Raft, Self::Pbft, Self::HotStuff, Self::Hybrid];
-
-    /// As it is written.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Raft => "raft",
-            Self::Pbft => "pbft",
-            Self::HotStuff => "hotstuff",
-            Self::Hybrid => "hybrid",
-        }
-    }
-
-    /// Whether a run of it can switch this rule off: it is one of its own, or of what it shares with others.
-    #[must_use]
-    pub fn has(self, rule: Rule) -> bool {
-        let family = rule.name().split('.').next();
-        family == Some("session") || family == Some(self.name()) || (family == Some("epoch") && self.has_epochs())
-    }
-
-    /// Whether its voters change by epochs: at an operator's signed request, which ends one instance and begins the next.
-    #[must_use]
-    pub fn has_epochs(self) -> bool {
-        match self {
-            Self::Pbft | Self::HotStuff | Self::Hybrid => true,
-            Self::Raft => false,
-        }
-    }
-
-    /// The protocol whose runs show best what breaks without a rule.
-    #[must_use]
-    pub fn of_rule(rule: Rule) -> Self {
-        Self::ALL.into_iter().find(|protocol| protocol.has(rule)).unwrap_or(Self::Raft)
-    }
-
-    /// The rules that some protocol's run can switch off.
-    pub fn switchable() -> impl Iterator<Item = Rule> {
-        Rule::ALL.into_iter().filter(|rule| Self::ALL.into_iter().any(|protocol| protocol.has(*rule)))
-    }
-
-    /// Whether its nodes sign, because some of them may lie.
-    #[must_use]
-    pub fn signs(self) -> bool {
-        match self {
-            Self::Raft => false,
-            Self::Pbft | Self::HotStuff | Self::Hybrid => true,
-        }
-    }
-
-    /// The protocol of this name.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|protocol| protocol.name() == name)
-    }
-}
-
-/// Raft's settings apart from voters and rules.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RaftSettings {
-    /// Which profile stands behind them: what is not said is as there.
-    pub profile: raft::Profile,
-    /// Election timeouts are drawn between these.
-    pub election_timeout: (Span, Span),
-    /// A leader shows that it lives at least this often.
-    pub heartbeat: Span,
-    /// Ask whether an election could be won before starting one.
-    pub pre_vote: bool,
-    /// Most entries in one append.
-    pub max_entries_per_append: u32,
-    /// Most entries on their way to one follower without an answer.
-    pub max_entries_in_flight: u32,
-    /// Most uncommitted entries.
-    pub max_uncommitted: u32,
-    /// Most bytes in one append.
-    pub max_bytes_per_append: u32,
-    /// Most bytes on their way to one follower without an answer.
-    pub max_bytes_in_flight: u32,
-    /// Most uncommitted bytes.
-    pub max_uncommitted_bytes: u32,
-    /// Most bytes of one entry.
-    pub max_entry_bytes: u32,
-    /// When snapshots are made, and how they travel.
-    pub snapshots: Snapshots,
-    /// A leader that hears from no quorum steps down, and who hears a leader votes for nobody.
-    pub check_quorum: bool,
-    /// How far clocks' rates may be from true time, in parts per million.
-    pub drift_bound_ppm: u32,
-    /// Zones in the order in which their nodes are to lead.
-    pub leader_zones: Vec<Vec<NodeId>>,
 }
 
 /// Something that is done to the run.

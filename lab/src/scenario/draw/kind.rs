@@ -5,7 +5,6 @@
 //! whether a plan asks for them or not.
 
 use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::protocols::raft::Snapshots;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Span;
 
@@ -16,9 +15,9 @@ const CONCERN: u64 = 0x_0C0D;
 
 /// What was drawn for a seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Kind {
+pub(crate) struct Kind {
     /// Zones, some of them preferred.
-    pub(super) zones: bool,
+    pub(crate) zones: bool,
     /// Leases, and then no clock that jumps.
     pub(super) leases: bool,
     /// Somebody loses its disk, and another node takes its place.
@@ -34,14 +33,14 @@ pub(super) struct Kind {
     /// Clients that draw the class of each write.
     mixed: bool,
     /// Which bounds on messages are narrow.
-    limits: Limits,
+    pub(crate) limits: Limits,
     /// What makes a snapshot.
-    snapshots: Cause,
+    pub(crate) snapshots: Cause,
 }
 
 /// Which bounds on messages are narrow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Limits {
+pub(crate) enum Limits {
     /// Those in bytes, all of them: a command has some 20.
     Bytes,
     /// Those in entries.
@@ -52,7 +51,7 @@ enum Limits {
 
 /// What makes a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
+pub(crate) enum Cause {
     Entries,
     Bytes,
     Interval,
@@ -98,28 +97,6 @@ impl Kind {
         for client in &mut scenario.clients {
             client.class = if self.mixed { Default::default() } else { client.class };
         }
-        let raft = &mut scenario.raft;
-        let usual = crate::scenario::document::RaftSettings::of(raft.profile);
-        match self.limits {
-            Limits::Bytes => {}
-            Limits::Entries => {
-                (raft.max_entries_per_append, raft.max_entries_in_flight, raft.max_uncommitted) = (2, 4, 6);
-                raft.max_bytes_per_append = usual.max_bytes_per_append;
-                raft.max_bytes_in_flight = usual.max_bytes_in_flight;
-                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
-            }
-            Limits::Append => {
-                raft.max_bytes_per_append = 50;
-                raft.max_bytes_in_flight = 200;
-                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
-            }
-        }
-        let own = raft.snapshots;
-        raft.snapshots = match self.snapshots {
-            Cause::Entries => own,
-            Cause::Bytes => Snapshots { threshold: 0, threshold_bytes: 200, ..own },
-            Cause::Interval => Snapshots { threshold: 0, interval: Span::from_millis(1_000), ..own },
-        };
     }
 }
 

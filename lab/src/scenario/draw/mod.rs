@@ -6,7 +6,7 @@
 //! progress can be judged. Changes of members, and who comes from outside, are in
 //! `members`; how much of everything there is, is a plan's concern (`profile`).
 
-mod kind;
+pub(super) mod kind;
 mod liars;
 mod members;
 #[cfg(test)]
@@ -22,8 +22,9 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 
 use self::kind::Kind;
-use super::document::{Action, Links, MAX_NODES, NodeVerb, ProtocolName, RaftSettings, Scenario, Selector, Step};
+use super::document::{Action, Links, MAX_NODES, NodeVerb, ProtocolName, Scenario, Selector, Step};
 use super::profile::{Liars, Plan};
+use crate::protocols::Feature;
 use crate::sim::{ClientSetup, HANGS, Network, Workload};
 
 /// The generator of faults is a concern of its own.
@@ -47,12 +48,6 @@ pub fn generate(
     let mut scenario = Scenario::new(protocol, nodes, seed);
     scenario.name = format!("Seed {seed}");
     scenario.until = until.max(shortest);
-    match protocol {
-        ProtocolName::Raft => {}
-        ProtocolName::Pbft => scenario.pbft = plan.pbft.clone(),
-        ProtocolName::HotStuff => scenario.hotstuff = plan.hotstuff,
-        ProtocolName::Hybrid => (scenario.pbft, scenario.threat) = (plan.pbft.clone(), plan.threat),
-    }
     scenario.signer = if protocol.signs() { plan.signer } else { scenario.signer };
     scenario.network = Network {
         latency: plan.latency,
@@ -66,16 +61,17 @@ pub fn generate(
     scenario.rules_off.dedup();
     let drawn = Kind::of(seed);
     let plan = settle_hanging(plan.clone(), scenario.protocol, nodes, &drawn);
-    let plan = &settle_lone(settle_leases(settle_disks(&plan, nodes, &drawn), &drawn), nodes);
-    scenario.raft = plan.raft.clone();
+    let plan = &settle_lone(settle_leases(settle_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
+    let mut settings = plan.settings.clone();
+    settings.for_each(|settings| settings.vary(plan, &drawn, &scenario.voters));
+    scenario.settings = settings.only(protocol);
     scenario.clients = clients(plan);
     if plan.varied {
         drawn.vary(&mut scenario);
     }
-    if protocol.signs() {
-        scenario.raft = RaftSettings::default();
+    if !protocol.supports(Feature::EarlyAnswers) {
         let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());
-        workloads.for_each(|workload| workload.mixed = false); // No answer is early.
+        workloads.for_each(|workload| workload.mixed = false);
     }
     let nodes_drawn = scenario.nodes.clone();
     let spare = NodeId(nodes.saturating_add(1));
@@ -88,7 +84,6 @@ pub fn generate(
         scenario.nodes.push(spare);
     }
     if plan.zones && drawn.zones {
-        scenario.raft.leader_zones = preferred(&nodes_drawn);
         let (here, elsewhere) = scenario.nodes.iter().partition(|node| node.0 % 2 == 1);
         scenario.zones = vec![here, elsewhere];
         scenario.zones.retain(|zone| !zone.is_empty());
@@ -121,6 +116,8 @@ pub fn generate(
     draw.hanging_disks();
     draw.calm();
     let mut steps = draw.steps;
+    // Without learners, a node joins by its promotion alone.
+    steps.retain(|step| step.action.as_ref().is_none_or(|action| action.is_missing_in(protocol).is_none()));
     let liars = liars::draw(&scenario, plan, seed, calm);
     if swaps {
         steps.extend(members::epochs(&scenario, plan, seed, calm, &liars));
@@ -129,11 +126,6 @@ pub fn generate(
     steps.sort_by_key(|step| step.at);
     scenario.steps = steps;
     scenario
-}
-
-/// Two zones of a third of the nodes each; the others are in none.
-fn preferred(nodes: &[NodeId]) -> Vec<Vec<NodeId>> {
-    nodes.chunks(nodes.len().div_ceil(3)).take(2).map(<[NodeId]>::to_vec).collect()
 }
 
 /// Who loses its disk has no say until another node takes its place. Where few are left to vote because others were
@@ -161,12 +153,13 @@ fn settle_hanging(plan: Plan, protocol: ProtocolName, nodes: u32, drawn: &Kind) 
 }
 
 /// Leases where they can hold: with check-quorum, and without clocks that jump.
-fn settle_leases(mut plan: Plan, drawn: &Kind) -> Plan {
+fn settle_leases(mut plan: Plan, protocol: ProtocolName, drawn: &Kind) -> Plan {
+    let has_leases = plan.settings.sweep(protocol).has_leases();
     let by_lease = plan.reads.contains(&Some(ReadHow::Lease));
     let jumps = plan.skews + plan.timeouts > 0;
-    if by_lease && plan.raft.check_quorum && jumps && drawn.leases {
+    if by_lease && has_leases && jumps && drawn.leases {
         (plan.skews, plan.timeouts) = (0, 0);
-    } else if by_lease && (jumps || !plan.raft.check_quorum) {
+    } else if by_lease && (jumps || !has_leases) {
         plan.reads = plan.reads.map(|how| if how == Some(ReadHow::Lease) { Some(ReadHow::Index) } else { how });
     }
     plan

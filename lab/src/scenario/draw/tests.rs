@@ -1,8 +1,8 @@
 //! What drawn runs promise to whoever explores with them.
 
 use super::*;
+use crate::protocols::raft::setup::Settings;
 use crate::scenario::Run;
-use crate::scenario::document::RaftSettings;
 use crate::scenario::profile::{Profile, SHORTEST_RUN};
 use quorumscope_core::protocols::raft;
 
@@ -34,8 +34,8 @@ fn runs_of_nodes_that_sign_are_written_out_with_their_own_settings_and_without_s
 #[test]
 fn a_plan_for_another_profile_takes_its_settings_and_keeps_its_own() {
     let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
-    let (own, wan) = (Profile::Heavy.plan().raft, RaftSettings::of(raft::Profile::Wan));
-    let settings = &plan.raft;
+    let (own, wan) = (Profile::Heavy.plan().settings.raft.config, Settings::of(raft::Profile::Wan).config);
+    let settings = &plan.settings.raft.config;
     assert_eq!((settings.election_timeout, settings.heartbeat), (wan.election_timeout, wan.heartbeat));
     assert_eq!(settings.max_entries_per_append, wan.max_entries_per_append);
     assert_eq!((settings.snapshots, settings.max_bytes_in_flight), (own.snapshots, own.max_bytes_in_flight));

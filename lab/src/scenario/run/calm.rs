@@ -5,8 +5,8 @@
 
 use quorumscope_core::types::{Span, Time};
 
-use crate::check::liveness::{Calm, ELECTION_TIMEOUTS, byzantine_bound, with_a_switch};
-use crate::scenario::document::{Action, NodeVerb, ProtocolName, Scenario, Step, Which};
+use crate::check::liveness::{Calm, ELECTION_TIMEOUTS, byzantine_bound};
+use crate::scenario::document::{Action, NodeVerb, Scenario, Step, Which};
 use crate::sim::TRUE_RATE_PPM;
 
 /// The bound for a cluster whose nodes may lie.
@@ -28,27 +28,16 @@ pub(super) fn calm(scenario: &Scenario) -> Calm {
     });
     let slowest = rates.chain(scenario.own.iter().map(|own| own.rate_ppm.max(1))).fold(TRUE_RATE_PPM, u32::min);
     let slowed = |span: Span| Span(span.0.saturating_mul(u64::from(TRUE_RATE_PPM)) / u64::from(slowest));
-    match scenario.protocol {
-        ProtocolName::Raft => {
-            let own = scenario.own.iter().filter_map(|own| own.settings.as_ref());
-            let timeouts = own.map(|settings| settings.election_timeout.1);
-            let longest = slowed(timeouts.fold(scenario.raft.election_timeout.1, Span::max));
-            let within = Span(longest.0.saturating_mul(ELECTION_TIMEOUTS));
-            Calm { begins, within, hand_over: Some(longest) }
-        }
-        ProtocolName::Pbft => {
-            let timer = slowed(scenario.pbft.request_timeout.1);
-            Calm { begins, within: byzantine_within(scenario, timer), hand_over: None }
-        }
-        ProtocolName::Hybrid => {
-            let timer = slowed(scenario.pbft.request_timeout.1);
-            Calm { begins, within: with_a_switch(byzantine_within(scenario, timer)), hand_over: None }
-        }
-        ProtocolName::HotStuff => {
-            let timer = slowed(scenario.hotstuff.max_view_timeout);
-            Calm { begins, within: byzantine_within(scenario, timer), hand_over: None }
-        }
-    }
+    let settings = scenario.settings.of(scenario.protocol);
+    let own = scenario.own.iter().filter_map(|own| own.settings.as_ref());
+    let timeouts = own.map(|settings| settings.of(scenario.protocol).longest_timeout());
+    let longest = slowed(timeouts.fold(settings.longest_timeout(), Span::max));
+    let (usual, hand_over) = if scenario.protocol.signs() {
+        (byzantine_within(scenario, longest), None)
+    } else {
+        (Span(longest.0.saturating_mul(ELECTION_TIMEOUTS)), Some(longest))
+    };
+    Calm { begins, within: settings.liveness_bound(usual), hand_over }
 }
 
 /// When the disturbance is over that an action begins `at` this time, if it disturbs.

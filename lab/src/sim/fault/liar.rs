@@ -15,9 +15,9 @@ use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
 use crate::adversary::{Liar, Plan, Trick, is_idle, misses};
-use crate::scenario::{ProtocolName, unknown};
 use crate::sim::subject::Subject;
 use crate::sim::world::{World, concern};
+use crate::suggest::unknown;
 use crate::view::Liveness;
 
 impl<P: Subject> World<P> {
@@ -93,7 +93,7 @@ impl<P: Subject> World<P> {
     }
 
     fn tricks(&self, names: &[String]) -> Result<Vec<Trick>, CommandError> {
-        let protocol = ProtocolName::named(P::name(&self.config)).unwrap_or(ProtocolName::Raft);
+        let protocol = self.setup.protocol;
         let known: Vec<&str> = Trick::of(protocol).map(Trick::name).collect();
         if names.is_empty() {
             return Err(CommandError::Value("a liar needs a trick at least".into()));

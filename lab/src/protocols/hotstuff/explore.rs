@@ -1,0 +1,69 @@
+//! How does a sweep over seeds exercise HotStuff?
+
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::Span;
+
+use super::setup::Settings;
+use crate::adversary::Trick;
+use crate::explore::hunt::{cuts, forgetful, lie};
+use crate::scenario::profile::{Plan, Profile};
+use crate::scenario::sweep::{Covers, Explore, Pace};
+
+const COVERS: Covers = [
+    &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
+    &["views given up", "timeout certificates formed", "blocks fetched"],
+    &[
+        "changes of voters",
+        "voters retired",
+        "votes counted out of timeouts",
+        "commits held for a missing view",
+        "batches of several requests",
+    ],
+    &[],
+];
+
+impl Explore for Settings {
+    /// Short timers give many views in a run. A replica that was away needs a snapshot in several chunks.
+    fn tune(&mut self, _profile: Profile) {
+        self.view_timeout = Span::from_millis(200);
+        self.max_view_timeout = Span::from_millis(1_600);
+        self.max_batch_requests = 4;
+        self.checkpoint_interval = 8;
+        self.max_blocks = 64;
+        self.max_blocks_per_answer = 4;
+        self.chunk_bytes = 96;
+        // Clock rates differ by at most 4 %, and some clocks jump.
+        self.tolerance.clocks = Span::from_secs(10);
+        self.tolerance.jump = Span::from_secs(600);
+    }
+
+    fn pace(&mut self, pace: Pace) {
+        self.view_timeout = pace.scale(self.view_timeout);
+        self.max_view_timeout = pace.scale(self.max_view_timeout);
+    }
+
+    fn covers(&self) -> Covers {
+        COVERS
+    }
+
+    fn hunt(&self, rule: Rule) -> Plan {
+        match rule {
+            Rule::HotStuffQuorum => cuts(),
+            // A leader that has heard of nothing must come between: timeout certificates would show it what there is.
+            Rule::HotStuffSafeNode => Plan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
+            Rule::HotStuffConsecutiveViews => Plan { drop_ppm: 250_000, partitions: 16, ..cuts() },
+            Rule::HotStuffVoteOncePerView => without_timeout_certificates(lie(&[Trick::Repeat, Trick::BadParent])),
+            Rule::HotStuffPersistBeforeVote => without_timeout_certificates(forgetful(cuts())),
+            Rule::HotStuffCertificateNamesView => lie(&[Trick::Rename]),
+            Rule::HotStuffVerifyCertificates => lie(&[Trick::ForgeRival]),
+            Rule::HotStuffDistinctSigners => lie(&[Trick::SignThrice]),
+            Rule::HotStuffLogTime => lie(&[Trick::FalseTime]),
+            _ => Profile::Byzantine.plan(),
+        }
+    }
+}
+
+/// What DiemBFT adds to HotStuff hides what HotStuff's own rules are there for.
+fn without_timeout_certificates(plan: Plan) -> Plan {
+    Plan { rules_off: vec![Rule::HotStuffTimeoutCertificates], ..plan }
+}

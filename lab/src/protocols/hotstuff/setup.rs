@@ -1,0 +1,85 @@
+//! What does HotStuff support, and how does a run configure it?
+
+pub use quorumscope_core::protocols::hotstuff::Settings;
+use quorumscope_core::protocols::hotstuff::{Config, Message};
+use quorumscope_core::record::Role;
+use quorumscope_core::types::Span;
+
+use crate::protocols::pbft::setup::epoch_kind;
+use crate::protocols::{Configure, Field, Spec};
+use crate::sim::{AnyConfig, CLUSTER, Setup};
+
+pub(crate) const SPEC: Spec = Spec {
+    byzantine: true,
+    features: &[],
+    roles: &[
+        ("leader", Role::Leader),
+        ("replica", Role::Follower),
+        ("follower", Role::Follower),
+        ("learner", Role::Learner),
+    ],
+    kinds: &["proposal", "vote", "certificate", "timeout", "timeout-certificate", "checkpoint", "catch-up"],
+    counters: &[
+        "certificates formed",
+        "votes counted out of timeouts",
+        "views given up",
+        "timeout certificates formed",
+        "commits held for a missing view",
+        "blocks fetched",
+    ],
+};
+
+pub(crate) fn defaults() -> Settings {
+    Settings::default()
+}
+
+impl Configure for Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        vec![
+            ("view_timeout", Field::Range(&mut self.view_timeout, &mut self.max_view_timeout)),
+            ("max_batch_requests", Field::Count(&mut self.max_batch_requests)),
+            ("max_batch_bytes", Field::Count(&mut self.max_batch_bytes)),
+            ("checkpoint_interval", Field::Count(&mut self.checkpoint_interval)),
+            ("max_blocks", Field::Count(&mut self.max_blocks)),
+            ("max_blocks_per_answer", Field::Count(&mut self.max_blocks_per_answer)),
+            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
+            ("fetch_retry", Field::Duration(&mut self.fetch_retry)),
+            ("clock_tolerance", Field::Duration(&mut self.tolerance.clocks)),
+            ("log_time_jump", Field::Duration(&mut self.tolerance.jump)),
+            ("evidence", Field::Flag(&mut self.evidence)),
+        ]
+    }
+
+    fn check(&self) -> Result<(), String> {
+        self.validate().map_err(|error| error.to_string())
+    }
+
+    fn configure(&self, setup: &Setup) -> AnyConfig {
+        let config = Config::new(CLUSTER, setup.voters.clone(), setup.signers(), setup.rules);
+        AnyConfig::HotStuff(Config { settings: *self, ..config })
+    }
+
+    fn longest_timeout(&self) -> Span {
+        self.max_view_timeout
+    }
+}
+
+pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
+    kind == match message {
+        Message::Proposal(_) => "proposal",
+        Message::Vote(_) => "vote",
+        Message::Certificate(_) => "certificate",
+        Message::Timeout(_) => "timeout",
+        Message::TimeoutCertificate(_) => "timeout-certificate",
+        Message::Checkpoint(_) => "checkpoint",
+        Message::Later { message, .. } => return is_kind(kind, message),
+        Message::Epoch(message) => epoch_kind(message),
+        Message::Fetch(_)
+        | Message::Blocks(_)
+        | Message::Stable(_)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_) => "catch-up",
+    }
+}

@@ -1,0 +1,125 @@
+//! What does the hybrid support, and how does a run configure it?
+
+pub use quorumscope_core::protocols::hybrid::Settings;
+use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};
+use quorumscope_core::record::Role;
+use quorumscope_core::types::Span;
+
+use crate::check::liveness::with_a_switch;
+use crate::protocols::pbft::setup::{self as pbft, epoch_kind};
+use crate::protocols::raft::setup::is_append;
+use crate::protocols::{Configure, Field, Spec};
+use crate::sim::{AnyConfig, Setup};
+
+pub(crate) const SPEC: Spec = Spec {
+    byzantine: true,
+    features: &[],
+    roles: &[
+        ("leader", Role::Leader),
+        ("primary", Role::Leader),
+        ("follower", Role::Follower),
+        ("backup", Role::Follower),
+        ("learner", Role::Learner),
+    ],
+    kinds: &[
+        "append-entries",
+        "heartbeat",
+        "entries",
+        "append-entries-reply",
+        "pre-prepare",
+        "prepare",
+        "commit",
+        "checkpoint",
+        "view-change",
+        "new-view",
+        "vote",
+        "catch-up",
+        "wish",
+        "alarm",
+        "stop",
+    ],
+    counters: &[
+        "view changes",
+        "views begun",
+        "batches ordered again in a new view",
+        "batches caught up by proof",
+        "terms entered",
+        "threat levels: low",
+        "threat levels: medium",
+        "threat levels: high",
+        "threat levels: critical",
+        "alarms",
+        "stops",
+        "openings decided",
+        "switches to PBFT",
+        "switches by a later state",
+        "returns to two rounds",
+    ],
+};
+
+pub(crate) fn defaults() -> Settings {
+    Settings { bft: pbft::defaults(), threat: threat::Settings::default() }
+}
+
+/// The keys that the hybrid adds to those of PBFT.
+fn threat_fields(threat: &mut threat::Settings) -> [(&'static str, &mut Span); 3] {
+    [("threat_window", &mut threat.window), ("dwell", &mut threat.dwell), ("longest_dwell", &mut threat.longest_dwell)]
+}
+
+impl Configure for Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        let mut fields = self.bft.fields();
+        fields.extend(threat_fields(&mut self.threat).map(|(key, span)| (key, Field::Duration(span))));
+        fields
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let mut threat = self.threat;
+        match threat_fields(&mut threat).into_iter().find(|(_, span)| span.0 == 0) {
+            Some((key, _)) => Err(format!("{key} must be above zero")),
+            None => self.bft.check(),
+        }
+    }
+
+    fn configure(&self, setup: &Setup) -> AnyConfig {
+        let mut settings = self.clone();
+        settings.bft.voters.clone_from(&setup.voters);
+        AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+    }
+
+    fn longest_timeout(&self) -> Span {
+        self.bft.longest_timeout()
+    }
+
+    fn liveness_bound(&self, usual: Span) -> Span {
+        with_a_switch(usual)
+    }
+}
+
+pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
+    kind == match message {
+        Message::Opening(message) | Message::Bft(message) => return pbft::is_kind(kind, message),
+        Message::Later { message, .. } | Message::InEpoch { message, .. } => return is_kind(kind, message),
+        Message::Epoch(message) => epoch_kind(message),
+        Message::Alarms(_) | Message::Calm(_) => "alarm",
+        Message::Root(_) => "checkpoint",
+        Message::Stop(_) | Message::Opened(_) => "stop",
+        Message::Where(_) | Message::Evidence(_) => "catch-up",
+        Message::Rounds(message) => match message {
+            rounds::Message::Append(append) => return is_append(kind, append.links.is_empty()),
+            rounds::Message::Ack(_) => "append-entries-reply",
+            rounds::Message::Requests(_) => "request",
+            rounds::Message::Wishes(_) => "wish",
+            rounds::Message::Vote(_) => "vote",
+            rounds::Message::Lead(_) => "new-view",
+            rounds::Message::Checkpoint(_) => "checkpoint",
+            rounds::Message::Standing(_)
+            | rounds::Message::Decided(_)
+            | rounds::Message::Stable(_)
+            | rounds::Message::FetchLinks { .. }
+            | rounds::Message::Links(_)
+            | rounds::Message::FetchChunk(_)
+            | rounds::Message::Chunk(_) => "catch-up",
+        },
+    }
+}

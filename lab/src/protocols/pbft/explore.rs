@@ -1,0 +1,62 @@
+//! How does a sweep over seeds exercise PBFT?
+
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::Span;
+
+use super::setup::Settings;
+use crate::adversary::Trick;
+use crate::explore::hunt::{cuts, forgetful, lie, lossy};
+use crate::scenario::profile::{Plan, Profile};
+use crate::scenario::sweep::{Covers, Explore, Pace};
+
+const COVERS: Covers = [
+    &["results believed by equal replies", "batches proposed", "checkpoints stable"],
+    &["view changes", "views begun", "batches caught up by proof"],
+    &[
+        "changes of voters",
+        "epochs begun without the state",
+        "voters retired",
+        "batches of several requests",
+        "batches ordered again in a new view",
+    ],
+    &[],
+];
+
+impl Explore for Settings {
+    /// Short timers give several views in a run. A replica that was away needs a snapshot in several chunks.
+    fn tune(&mut self, _profile: Profile) {
+        self.request_timeout = (Span::from_millis(400), Span::from_millis(1_600));
+        self.max_batch_requests = 4;
+        self.pipeline = 4;
+        self.checkpoint_interval = 8;
+        self.window = 24;
+        self.chunk_bytes = 96;
+        // Clock rates differ by at most 4 %, and some clocks jump.
+        self.tolerance.clocks = Span::from_secs(10);
+    }
+
+    fn pace(&mut self, pace: Pace) {
+        self.request_timeout = pace.range(self.request_timeout);
+    }
+
+    fn covers(&self) -> Covers {
+        COVERS
+    }
+
+    fn hunt(&self, rule: Rule) -> Plan {
+        match rule {
+            Rule::PbftPersistBeforePrepare | Rule::PbftPersistBeforeCommit | Rule::PbftPersistBeforeViewChange => {
+                forgetful(cuts())
+            }
+            Rule::PbftNewViewFollows => Plan { tricks: vec![Trick::FalseNewView], ..lossy() },
+            Rule::PbftSnapshotMatchesProof => lie(&[Trick::Corrupt]),
+            Rule::PbftVotesMatchDigest => lie(&[Trick::Twins]),
+            Rule::PbftOneDigestPerSlot => lie(&[Trick::Corrupt, Trick::Replay]),
+            Rule::PbftTimerOfOneRequest => lie(&[Trick::Censor]),
+            Rule::PbftQuorum | Rule::PbftCommitAfterPrepared | Rule::PbftViewChangeKeepsPrepared => lossy(),
+            Rule::EpochLinkOfQuorum => Plan { epochs: 3, ..lie(&[Trick::Forge]) },
+            Rule::EpochEndsAtChange => Plan { epochs: 3, ..cuts() },
+            _ => Profile::Byzantine.plan(),
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! What does PBFT support, and how does a run configure it?
+
+pub use quorumscope_core::protocols::pbft::Settings;
+use quorumscope_core::protocols::pbft::{Config, Message};
+use quorumscope_core::record::Role;
+use quorumscope_core::replica::epoch;
+use quorumscope_core::types::{NodeId, Span};
+
+use crate::protocols::{Configure, Field, Spec};
+use crate::sim::{AnyConfig, CLUSTER, Setup};
+
+pub(crate) const SPEC: Spec = Spec {
+    byzantine: true,
+    features: &[],
+    roles: &[
+        ("primary", Role::Leader),
+        ("leader", Role::Leader),
+        ("backup", Role::Follower),
+        ("follower", Role::Follower),
+        ("learner", Role::Learner),
+    ],
+    kinds: &["pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "catch-up"],
+    counters: &["view changes", "views begun", "batches ordered again in a new view", "batches caught up by proof"],
+};
+
+pub(crate) fn defaults() -> Settings {
+    Settings::new(CLUSTER, Vec::new())
+}
+
+impl Configure for Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        vec![
+            ("request_timeout", Field::Range(&mut self.request_timeout.0, &mut self.request_timeout.1)),
+            ("max_batch_requests", Field::Count(&mut self.max_batch_requests)),
+            ("max_batch_bytes", Field::Count(&mut self.max_batch_bytes)),
+            ("pipeline", Field::Count(&mut self.pipeline)),
+            ("checkpoint_interval", Field::Count(&mut self.checkpoint_interval)),
+            ("window", Field::Count(&mut self.window)),
+            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
+            ("retransmit", Field::Duration(&mut self.retransmit)),
+            ("idle_status", Field::Duration(&mut self.idle_status)),
+            ("clock_tolerance", Field::Duration(&mut self.tolerance.clocks)),
+            ("log_time_jump", Field::Duration(&mut self.tolerance.jump)),
+            ("evidence", Field::Flag(&mut self.evidence)),
+        ]
+    }
+
+    fn check(&self) -> Result<(), String> {
+        Self { voters: vec![NodeId(1)], ..self.clone() }.validate().map_err(|error| error.to_string())
+    }
+
+    fn configure(&self, setup: &Setup) -> AnyConfig {
+        let settings = Self { voters: setup.voters.clone(), ..self.clone() };
+        AnyConfig::Pbft(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+    }
+
+    fn longest_timeout(&self) -> Span {
+        self.request_timeout.1
+    }
+}
+
+pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
+    kind == match message {
+        Message::Requests(_) => "request",
+        Message::PrePrepare(_) => "pre-prepare",
+        Message::Prepare(_) => "prepare",
+        Message::Commit(_) => "commit",
+        Message::Checkpoint(_) => "checkpoint",
+        Message::ViewChange(_) => "view-change",
+        Message::NewView(_) => "new-view",
+        Message::Later { message, .. } => return is_kind(kind, message),
+        Message::Epoch(message) => epoch_kind(message),
+        Message::Standing(_)
+        | Message::Committed(_)
+        | Message::Stable(_)
+        | Message::FetchValues(_)
+        | Message::Body(..)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_) => "catch-up",
+    }
+}
+
+/// The kind of a message about epochs, in every protocol that has them.
+pub(crate) fn epoch_kind(message: &epoch::Message) -> &'static str {
+    match message {
+        epoch::Message::Word(_) => "checkpoint",
+        epoch::Message::Links(_) | epoch::Message::Here { .. } => "catch-up",
+    }
+}

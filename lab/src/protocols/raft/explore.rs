@@ -1,0 +1,132 @@
+//! How does a sweep over seeds exercise Raft?
+
+use quorumscope_core::protocols::raft::{Config, Snapshots};
+use quorumscope_core::rules::{Rule, Switches};
+use quorumscope_core::types::{NodeId, Span};
+
+use super::setup::{Settings, defaults};
+use crate::protocols::Configure as _;
+use crate::scenario::profile::{Plan, Profile};
+use crate::scenario::sweep::{Cause, Covers, Explore, Kind, Limits, Pace};
+
+const COVERS: Covers = [
+    &["elections", "leaders elected"],
+    &["snapshots taken", "snapshot parts sent", "snapshots installed", "index reads", "lease reads", "transfers"],
+    &[
+        "leadership left for a hung disk",
+        "learners promoted",
+        "leaders removed",
+        "joint configurations",
+        "nodes replaced",
+        "snapshots by entries",
+        "snapshots by bytes",
+        "snapshots by interval",
+        "snapshot transfers resumed",
+        "snapshot transfers superseded",
+        "snapshot transfers not needed",
+        "pre-votes",
+        "next indexes moved back",
+        "logs truncated",
+        "commits ahead of the leader's disk",
+        "entries sent in batches",
+        "appends full by count",
+        "appends full by bytes",
+        "sessions opened again",
+        "check-quorum step-downs",
+        "stale reads",
+        "lost disks",
+        "entries at observers",
+        "index reads at observers",
+        "entries at edges",
+        "bodies left out",
+        "projections made",
+        "appends by feeders",
+        "requests refused as overloaded",
+        "windows full",
+        "answered early",
+        "early answers lost",
+        "hand-overs to preferred zones",
+    ],
+    &[],
+];
+
+impl Explore for Settings {
+    fn tune(&mut self, profile: Profile) {
+        match profile {
+            Profile::None => {}
+            Profile::Light => self.config = small_snapshots(30),
+            Profile::Heavy | Profile::Byzantine => self.config = small_limits(small_snapshots(12)),
+        }
+    }
+
+    fn pace(&mut self, pace: Pace) {
+        self.set_profile(pace.0);
+    }
+
+    fn vary(&mut self, plan: &Plan, drawn: &Kind, voters: &[NodeId]) {
+        let (raft, usual) = (&mut self.config, Self::of(self.profile).config);
+        if plan.zones && drawn.zones {
+            // Two zones of a third of the nodes each.
+            raft.leader_zones = voters.chunks(voters.len().div_ceil(3)).take(2).map(<[NodeId]>::to_vec).collect();
+        }
+        if !plan.varied {
+            return;
+        }
+        match drawn.limits {
+            Limits::Bytes => {}
+            Limits::Entries => {
+                (raft.max_entries_per_append, raft.max_entries_in_flight, raft.max_uncommitted) = (2, 4, 6);
+                raft.max_bytes_per_append = usual.max_bytes_per_append;
+                raft.max_bytes_in_flight = usual.max_bytes_in_flight;
+                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
+            }
+            Limits::Append => {
+                raft.max_bytes_per_append = 50;
+                raft.max_bytes_in_flight = 200;
+                raft.max_uncommitted_bytes = usual.max_uncommitted_bytes;
+            }
+        }
+        let own = raft.snapshots;
+        raft.snapshots = match drawn.snapshots {
+            Cause::Entries => own,
+            Cause::Bytes => Snapshots { threshold: 0, threshold_bytes: 200, ..own },
+            Cause::Interval => Snapshots { threshold: 0, interval: Span::from_millis(1_000), ..own },
+        };
+    }
+
+    fn has_leases(&self) -> bool {
+        self.config.check_quorum
+    }
+
+    /// Election timeouts must spread wider than a message takes, or candidates collide again and again (§9.3). Hunts
+    /// for lost votes choose a narrow spread on purpose.
+    fn promises_progress(&self, latency: Span) -> bool {
+        let (low, high) = self.config.election_timeout;
+        high.0 - low.0 > latency.0
+    }
+
+    fn covers(&self) -> Covers {
+        COVERS
+    }
+
+    fn hunt(&self, rule: Rule) -> Plan {
+        super::hunt::plan(rule)
+    }
+}
+
+/// Snapshots so often, with so short a tail and in so small parts that a node that was away needs several messages.
+pub(super) fn small_snapshots(threshold: u32) -> Config<Switches> {
+    let snapshots = Snapshots { threshold, retained_entries: 3, chunk_bytes: 48, ..Snapshots::default() };
+    Config { snapshots, ..defaults().config }
+}
+
+/// So few bytes that every bound is met now and then: a command has some 20 of them.
+fn small_limits(settings: Config<Switches>) -> Config<Switches> {
+    Config {
+        max_bytes_per_append: 30,
+        max_bytes_in_flight: 40,
+        max_uncommitted_bytes: 30,
+        max_entry_bytes: 30,
+        ..settings
+    }
+}

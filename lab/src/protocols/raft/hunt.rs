@@ -1,0 +1,306 @@
+//! Which faults expose the absence of each of Raft's rules?
+
+use quorumscope_core::entry::Class;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::{Config, Snapshots};
+use quorumscope_core::rules::{Rule, Switches};
+use quorumscope_core::types::Span;
+
+use super::explore::small_snapshots;
+use super::setup::defaults;
+use crate::explore::hunt::{SLOW_DISK, busy, heavy};
+use crate::protocols::Settings;
+use crate::scenario::profile::{Plan, Profile};
+
+/// The plan for one rule. This function covers elections and passes other rules on.
+pub(super) fn plan(rule: Rule) -> Plan {
+    match rule {
+        // Figure 8 needs entries of old terms one by one, and a leader that crashes again and again.
+        Rule::CommitOwnTermOnly => Plan {
+            settings: with(Config {
+                max_entries_per_append: 1,
+                pre_vote: false,
+                check_quorum: false,
+                ..defaults().config
+            }),
+            crashes: 8,
+            partitions: 4,
+            one_way_cuts: 0,
+            at_leader_percent: 90,
+            downtime: (Span::from_millis(100), Span::from_millis(600)),
+            ..busy()
+        },
+        // The up-to-date check masks itself in the pre-vote, so pre-votes are off.
+        Rule::UpToDateCheck => Plan {
+            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            partitions: 6,
+            at_leader_percent: 60,
+            ..busy()
+        },
+        // Two candidates must ask at the same moment.
+        Rule::OneVotePerTerm => Plan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() },
+        // A vote is lost only while the disk is slow, and counts twice only if the node is back at once and
+        // somebody else asks in the same term: clocks that jump start elections all the time.
+        Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => Plan {
+            settings: with(close_timeouts()),
+            disk: SLOW_DISK,
+            slow_disk: (Span::from_millis(50), Span::from_millis(150)),
+            crashes: 120,
+            downtime: (Span::from_millis(1), Span::from_millis(10)),
+            at_leader_percent: 30,
+            skews: 200,
+            ..busy()
+        },
+        // A leader with entries of its own is deposed by a node whose log ends before them, and writes the new term
+        // down slowly while its entries are replaced: clocks that jump start elections in the midst of appends.
+        Rule::WrittenNamesEntry => Plan {
+            settings: with(Config { pre_vote: false, ..defaults().config }),
+            disk: SLOW_DISK,
+            crashes: 0,
+            skews: 150,
+            ..busy()
+        },
+        _ => replication(rule),
+    }
+}
+
+/// Rules of replication and storage.
+fn replication(rule: Rule) -> Plan {
+    match rule {
+        Rule::PersistAppendBeforeReply => Plan {
+            disk: SLOW_DISK,
+            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            crashes: 8,
+            partitions: 4,
+            at_leader_percent: 70,
+            downtime: (Span::from_millis(5), Span::from_millis(300)),
+            ..busy()
+        },
+        // The node without its memory must be needed by nodes that lack what it once stored.
+        Rule::LostStoreDoesNotVote => Plan {
+            settings: with(close_timeouts()),
+            crashes: 3,
+            lost_disks: 2,
+            at_leader_percent: 30,
+            partitions: 50,
+            one_way_cuts: 0,
+            cut_time: (Span::from_millis(150), Span::from_millis(300)),
+            ..busy()
+        },
+        // A vote is forgotten at the first word of the new leader, and asked for again only by a request that
+        // comes later still, from a candidate whose log is no worse: late messages, and logs that lag behind.
+        Rule::VoteKeptWithinTerm => Plan {
+            settings: with(close_timeouts()),
+            latency: (Span::from_millis(1), Span::from_millis(80)),
+            drop_ppm: 150_000,
+            crashes: 20,
+            downtime: (Span::from_millis(50), Span::from_millis(200)),
+            partitions: 50,
+            one_way_cuts: 0,
+            cut_time: (Span::from_millis(150), Span::from_millis(300)),
+            skews: 150,
+            at_leader_percent: 60,
+            ..busy()
+        },
+        Rule::ConsistencyCheck | Rule::CommitVerifiedPrefix | Rule::KeepMatchingSuffix | Rule::BackUpOnConflict => {
+            Plan {
+                partitions: 6,
+                at_leader_percent: 80,
+                latency: (Span::from_millis(1), Span::from_millis(80)),
+                ..busy()
+            }
+        }
+        Rule::ExactlyOnce => Plan { client_timeout: Span::from_millis(60), ..busy() },
+        Rule::MajorityQuorum => busy(),
+        Rule::RandomizedTimeout => Plan {
+            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            latency: (Span::from_millis(10), Span::from_millis(10)),
+            drifts: 0,
+            skews: 0,
+            ..heavy()
+        },
+        _ => membership(rule),
+    }
+}
+
+/// Rules of membership changes and snapshots.
+fn membership(rule: Rule) -> Plan {
+    match rule {
+        // Both halves of a joint configuration need the old majority, which tells of every leader. Without it, changes
+        // of one node at a time are safe but for this rule; larger ones would break anyway. Leaders that come and go
+        // and are slow to commit: a change may find one that has committed nothing yet.
+        Rule::ChangeAfterOwnCommit => Plan {
+            settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
+            disk: (Span::from_millis(20), Span::from_millis(40)),
+            latency: (Span::from_millis(5), Span::from_millis(40)),
+            changes: 16,
+            one_by_one: true,
+            skews: 200,
+            partitions: 16,
+            one_way_cuts: 0,
+            cut_time: (Span::from_millis(200), Span::from_millis(1_200)),
+            at_leader_percent: 90,
+            rules_off: vec![Rule::JointConsensus],
+            ..busy()
+        },
+        // What it takes is a coincidence of many kinds of faults, of which heavy runs have all.
+        Rule::OneChangeAtATime | Rule::SnapshotRetry => Profile::Heavy.plan(),
+        Rule::LeavingMayCampaign | Rule::JointConsensus | Rule::ConfigurationFollowsLog => {
+            Plan { changes: 12, partitions: 8, at_leader_percent: 90, ..busy() }
+        }
+        Rule::PromoteCaughtUp | Rule::AutoLeave => Plan { changes: 12, at_leader_percent: 90, ..heavy() },
+        Rule::AdoptHigherTerm => Plan { partitions: 6, at_leader_percent: 80, ..heavy() },
+        Rule::SnapshotCarriesSessions => Plan { settings: with(small_snapshots(12)), crashes: 8, ..busy() },
+        // A receiver must crash between its answer and its disk.
+        Rule::SnapshotDurableBeforeReply => Plan {
+            settings: with(small_snapshots(12)),
+            disk: SLOW_DISK,
+            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            crashes: 40,
+            downtime: (Span::from_millis(50), Span::from_millis(600)),
+            at_leader_percent: 10,
+            ..busy()
+        },
+        // A second copy of a whole snapshot must come after newer entries, and after a newer snapshot or a restart.
+        Rule::StaleSnapshotIgnored | Rule::SnapshotKeepsNewerLog => Plan {
+            settings: with(Config {
+                snapshots: Snapshots { threshold: 4, retained_entries: 0, ..Snapshots::default() },
+                ..defaults().config
+            }),
+            duplicate_ppm: 300_000,
+            latency: (Span::from_millis(1), Span::from_millis(120)),
+            crashes: 60,
+            downtime: (Span::from_millis(1), Span::from_millis(60)),
+            at_leader_percent: 10,
+            partitions: 40,
+            one_way_cuts: 0,
+            cut_time: (Span::from_millis(100), Span::from_millis(400)),
+            ..busy()
+        },
+        _ => reads(rule),
+    }
+}
+
+/// Rules of reads and of the remaining features.
+fn reads(rule: Rule) -> Plan {
+    match rule {
+        // A deposed leader that was told so would not answer; the clients must still ask it.
+        Rule::ReadIndexConfirmsLeadership => Plan {
+            settings: with(Config { check_quorum: false, ..defaults().config }),
+            reads: [Some(ReadHow::Index); 4],
+            keys: 1,
+            partitions: 8,
+            at_leader_percent: 100,
+            ..busy()
+        },
+        // The read must reach a new leader before its first entry is committed: slow disks, many leaders.
+        Rule::ReadWaitsForOwnTermCommit => Plan {
+            disk: (Span::from_millis(20), Span::from_millis(40)),
+            reads: [Some(ReadHow::Index); 4],
+            keys: 1,
+            crashes: 12,
+            transfers: 20,
+            at_leader_percent: 100,
+            ..busy()
+        },
+        // Another leader must be elected and commit while the old one, cut off, still trusts its lease: impatient
+        // clients tell one of both. Slow and fast clocks, within a wide bound, make it likely.
+        Rule::LeaseDriftBound => Plan {
+            settings: with(Config { pre_vote: false, ..leases(400_000) }),
+            drifts: 20,
+            drift_ppm: 400_000,
+            ..impatient(busy())
+        },
+        // Answers that take long. Seldom found: the quorum is made by the fastest of them.
+        Rule::LeaseFromSend => Plan {
+            settings: with(leases(0)),
+            latency: (Span::from_millis(1), Span::from_millis(70)),
+            drifts: 0,
+            ..impatient(busy())
+        },
+        // The old leader must miss the campaign that it asked for, or that was voted for too early.
+        Rule::VoteLease | Rule::LeaseEndsAtTransfer => Plan {
+            settings: with(Config { pre_vote: false, ..leases(20_000) }),
+            drop_ppm: 200_000,
+            transfers: 60,
+            ..impatient(busy())
+        },
+        // The leader and two observers on one side, the two other voters on the other, and clients on both.
+        Rule::VotersConfirm => Plan {
+            reads: [Some(ReadHow::Index); 4],
+            keys: 1,
+            observers: 1,
+            observing: (Span::from_millis(12_000), Span::from_millis(12_700)),
+            partitions: 20,
+            one_way_cuts: 0,
+            crashes: 0,
+            at_leader_percent: 0,
+            client_timeout: Span::from_millis(100),
+            ..busy()
+        },
+        // A lone voter's commit is the first to be wrong; five need a leader that crashes with a slow disk.
+        Rule::LeaderCopyIsDurable => Plan {
+            disk: SLOW_DISK,
+            slow_disk: (Span::from_millis(100), Span::from_millis(400)),
+            crashes: 12,
+            at_leader_percent: 90,
+            ..busy()
+        },
+        // Two requests on their way at once, the first of which is lost: calm brings two by hand.
+        Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
+        // Each early answer is looked at.
+        Rule::EarlyAnswerIsDurable => Plan { classes: [Class::Relaxed; 4], ..busy() },
+        // A voter with entries that nobody else has must be asked for what it missed.
+        Rule::FeederSendsCommitted => {
+            Plan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy() }
+        }
+        // An edge that leaves and comes back for other ranges, and writes to all of them.
+        Rule::EdgeStartsAnew => Plan { edges: 4, ..busy() },
+        Rule::LeaderDiskWorks => Plan { hangs_on: true, ..heavy() },
+        // What these guard shows only where a cut or a crash stays: calm mends both.
+        Rule::HandOverInCalm => Plan { zones: true, ..heavy() },
+        Rule::CheckQuorum | Rule::TransferHasDeadline => Plan { one_way_cuts: 4, transfers: 10, ..heavy() },
+        _ => busy(),
+    }
+}
+
+fn with(config: Config<Switches>) -> Settings {
+    let mut settings = Profile::None.settings();
+    settings.raft.config = config;
+    settings
+}
+
+/// Elections that many nodes begin at once, without the pre-vote that would tell them apart.
+fn close_timeouts() -> Config<Switches> {
+    Config {
+        election_timeout: (Span::from_millis(150), Span::from_millis(155)),
+        pre_vote: false,
+        check_quorum: false,
+        ..defaults().config
+    }
+}
+
+/// Narrow timeouts, so that another leader comes early, with a bound on drift.
+fn leases(drift_bound_ppm: u32) -> Config<Switches> {
+    Config { election_timeout: (Span::from_millis(150), Span::from_millis(170)), drift_bound_ppm, ..defaults().config }
+}
+
+/// Leaders that are cut off again and again, under clients that read one key by lease and soon ask elsewhere.
+fn impatient(plan: Plan) -> Plan {
+    Plan {
+        reads: [Some(ReadHow::Lease); 4],
+        keys: 1,
+        think: (Span::from_millis(10), Span::from_millis(60)),
+        clients: 12,
+        operations: 4_000,
+        client_timeout: Span::from_millis(30),
+        latency: (Span::from_millis(1), Span::from_millis(5)),
+        crashes: 0,
+        partitions: 30,
+        one_way_cuts: 0,
+        cut_time: (Span::from_millis(250), Span::from_millis(500)),
+        skews: 0,
+        at_leader_percent: 100,
+        ..plan
+    }
+}

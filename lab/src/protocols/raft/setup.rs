@@ -1,0 +1,207 @@
+//! What does Raft support, and how does a run configure it?
+
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::{Config, Message, Profile};
+use quorumscope_core::record::Role;
+use quorumscope_core::rules::Switches;
+use quorumscope_core::types::{NodeId, Span};
+
+use crate::protocols::{Configure, Feature, Field, Spec};
+use crate::sim::{AnyConfig, Setup, SetupError};
+
+pub(crate) const SPEC: Spec = Spec {
+    byzantine: false,
+    features: &[
+        Feature::Learners,
+        Feature::Observers,
+        Feature::Edges,
+        Feature::Zones,
+        Feature::Transfers,
+        Feature::IndexReads,
+        Feature::LeaseReads,
+        Feature::StaleReads,
+        Feature::EarlyAnswers,
+        Feature::ManualSnapshots,
+        Feature::LostDisks,
+        Feature::Votes,
+        Feature::InitialState,
+        Feature::NodeSettings,
+    ],
+    roles: &[
+        ("follower", Role::Follower),
+        ("pre-candidate", Role::PreCandidate),
+        ("candidate", Role::Candidate),
+        ("leader", Role::Leader),
+        ("learner", Role::Learner),
+        ("observer", Role::Observer),
+        ("edge", Role::Edge),
+    ],
+    kinds: &[
+        "pre-vote",
+        "pre-vote-reply",
+        "request-vote",
+        "request-vote-reply",
+        "append-entries",
+        "heartbeat",
+        "entries",
+        "append-entries-reply",
+        "install-snapshot",
+        "install-snapshot-reply",
+        "read-index",
+        "read-index-reply",
+        "timeout-now",
+        "relay",
+    ],
+    counters: &[
+        "pre-votes",
+        "elections",
+        "entries sent in batches",
+        "appends full by count",
+        "appends full by bytes",
+        "next indexes moved back",
+        "logs truncated",
+        "learners promoted",
+        "leaders removed",
+        "joint configurations",
+        "nodes replaced",
+        "snapshots by entries",
+        "snapshots by bytes",
+        "snapshots by interval",
+        "snapshot transfers resumed",
+        "snapshot transfers superseded",
+        "snapshot transfers not needed",
+        "check-quorum step-downs",
+        "index reads",
+        "lease reads",
+        "stale reads",
+        "transfers",
+        "hand-overs to preferred zones",
+        "entries at observers",
+        "index reads at observers",
+        "entries at edges",
+        "bodies left out",
+        "projections made",
+        "appends by feeders",
+        "windows full",
+        "answered early",
+        "early answers lost",
+    ],
+};
+
+/// Raft's settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// The profile that supplies the defaults.
+    pub profile: Profile,
+    /// The configuration. The run supplies voters, zones and rules.
+    pub config: Config<Switches>,
+}
+
+impl Settings {
+    /// The defaults of a profile.
+    #[must_use]
+    pub fn of(profile: Profile) -> Self {
+        Self { profile, config: Config::of(profile, Vec::new(), Switches::all_on()) }
+    }
+}
+
+pub(crate) fn defaults() -> Settings {
+    Settings::of(Profile::default())
+}
+
+impl Configure for Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        let config = &mut self.config;
+        vec![
+            ("election_timeout", Field::Range(&mut config.election_timeout.0, &mut config.election_timeout.1)),
+            ("heartbeat", Field::Duration(&mut config.heartbeat)),
+            ("pre_vote", Field::Flag(&mut config.pre_vote)),
+            ("max_entries_per_append", Field::Count(&mut config.max_entries_per_append)),
+            ("max_entries_in_flight", Field::Count(&mut config.max_entries_in_flight)),
+            ("max_uncommitted", Field::Count(&mut config.max_uncommitted)),
+            ("max_bytes_per_append", Field::Count(&mut config.max_bytes_per_append)),
+            ("max_bytes_in_flight", Field::Count(&mut config.max_bytes_in_flight)),
+            ("max_uncommitted_bytes", Field::Count(&mut config.max_uncommitted_bytes)),
+            ("max_entry_bytes", Field::Count(&mut config.max_entry_bytes)),
+            ("snapshot_threshold", Field::Count(&mut config.snapshots.threshold)),
+            ("snapshot_threshold_bytes", Field::Count(&mut config.snapshots.threshold_bytes)),
+            ("retained_entries", Field::Count(&mut config.snapshots.retained_entries)),
+            ("snapshot_chunk_bytes", Field::Count(&mut config.snapshots.chunk_bytes)),
+            ("max_snapshot_bytes", Field::Count(&mut config.snapshots.max_bytes)),
+            ("snapshot_interval", Field::Duration(&mut config.snapshots.interval)),
+            ("check_quorum", Field::Flag(&mut config.check_quorum)),
+            ("drift_bound", Field::Chance(&mut config.drift_bound_ppm)),
+            ("leader_zones", Field::Zones(&mut config.leader_zones)),
+        ]
+    }
+
+    fn check(&self) -> Result<(), String> {
+        Config { voters: vec![NodeId(1)], ..self.config.clone() }.validate().map_err(|error| error.to_string())
+    }
+
+    /// A lease holds only if every voter refuses to vote for as long as the lease lasts.
+    fn check_run(&self, setup: &Setup) -> Result<(), SetupError> {
+        let Some(client) = setup.clients.iter().find(|client| client.reads() == Some(ReadHow::Lease)) else {
+            return Ok(());
+        };
+        if !self.config.check_quorum {
+            return Err(SetupError::Lease(client.id, "check_quorum = true"));
+        }
+        if self.config.election_timeout.0 != setup.settings.raft.config.election_timeout.0 {
+            return Err(SetupError::Lease(client.id, "the same shortest election timeout at all nodes"));
+        }
+        Ok(())
+    }
+
+    fn configure(&self, setup: &Setup) -> AnyConfig {
+        let (voters, zones) = (setup.voters.clone(), setup.zones.clone());
+        AnyConfig::Raft(Config { voters, zones, rules: setup.rules, ..self.config.clone() })
+    }
+
+    fn longest_timeout(&self) -> Span {
+        self.config.election_timeout.1
+    }
+
+    fn profile(&self) -> Option<Profile> {
+        Some(self.profile)
+    }
+
+    fn set_profile(&mut self, profile: Profile) {
+        let (old, new) = (Self::of(self.profile).config, Self::of(profile).config);
+        macro_rules! each {
+            ($($field:ident),*) => {
+                $(if self.config.$field == old.$field {
+                    self.config.$field = new.$field;
+                })*
+            };
+        }
+        each!(election_timeout, heartbeat, pre_vote, check_quorum, drift_bound_ppm, snapshots);
+        each!(max_entries_per_append, max_entries_in_flight, max_uncommitted);
+        each!(max_bytes_per_append, max_bytes_in_flight, max_uncommitted_bytes, max_entry_bytes);
+        self.profile = profile;
+    }
+}
+
+pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
+    match message {
+        Message::PreVote(_) => kind == "pre-vote",
+        Message::PreVoteReply(_) => kind == "pre-vote-reply",
+        Message::RequestVote(_) => kind == "request-vote",
+        Message::RequestVoteReply(_) => kind == "request-vote-reply",
+        Message::AppendEntries(append) => is_append(kind, append.entries.is_empty()),
+        Message::AppendEntriesReply(_) => kind == "append-entries-reply",
+        Message::InstallSnapshot(_) => kind == "install-snapshot",
+        Message::InstallSnapshotReply(_) => kind == "install-snapshot-reply",
+        Message::ReadIndex(_) => kind == "read-index",
+        Message::ReadIndexReply(_) => kind == "read-index-reply",
+        Message::TimeoutNow(_) => kind == "timeout-now",
+        Message::FeedEdge(feed) => is_append(kind, feed.append.entries.is_empty()),
+        Message::Relayed(relayed) => is_append(kind, relayed.append.entries.is_empty()),
+        Message::Relay(_) => kind == "relay",
+    }
+}
+
+/// Whether an append with or without entries is of this kind.
+pub(crate) fn is_append(kind: &str, is_empty: bool) -> bool {
+    kind == "append-entries" || kind == if is_empty { "heartbeat" } else { "entries" }
+}

@@ -1,0 +1,260 @@
+//! What does a protocol support, and how does a run configure it?
+//!
+//! Each protocol answers in its `setup.rs`, with `SPEC`, `Settings`, `defaults` and `is_kind`. This file generates the
+//! dispatch from the registry.
+
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::Profile;
+use quorumscope_core::record::{AnyMessage, Role};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{NodeId, Span};
+
+use crate::sim::{AnyConfig, Setup, SetupError};
+use crate::view::Content;
+
+/// The capabilities and the vocabulary of a protocol.
+pub(crate) struct Spec {
+    /// Whether it tolerates nodes that lie.
+    pub(crate) byzantine: bool,
+    /// Its optional features.
+    pub(crate) features: &'static [Feature],
+    /// Its names for roles.
+    pub(crate) roles: &'static [(&'static str, Role)],
+    /// Its names for kinds of messages between nodes.
+    pub(crate) kinds: &'static [&'static str],
+    /// The coverage counters that it raises and some other protocol does not.
+    pub(crate) counters: &'static [&'static str],
+}
+
+/// Something that only some protocols support.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// A node joins as a learner before it votes.
+    Learners,
+    /// Members that follow the log and never vote.
+    Observers,
+    /// Members that hold a part of the state.
+    Edges,
+    /// Preferred zones for the leader, and replication within a zone.
+    Zones,
+    /// Leadership transfer.
+    Transfers,
+    /// Reads that a quorum confirms.
+    IndexReads,
+    /// Reads under the leader's lease.
+    LeaseReads,
+    /// Reads of any node's local state.
+    StaleReads,
+    /// Answers before a quorum has the entry.
+    EarlyAnswers,
+    /// Snapshots on request.
+    ManualSnapshots,
+    /// The cluster stays safe when a node loses its disk.
+    LostDisks,
+    /// A node votes for one candidate in each term.
+    Votes,
+    /// A run can start from given logs, terms and votes.
+    InitialState,
+    /// Single nodes can have their own settings.
+    NodeSettings,
+}
+
+/// A setting that a scenario file can read and write.
+#[derive(PartialEq)]
+pub(crate) enum Field<'a> {
+    /// A whole number.
+    Count(&'a mut u32),
+    /// True or false.
+    Flag(&'a mut bool),
+    /// A duration.
+    Duration(&'a mut Span),
+    /// The shortest and the longest duration.
+    Range(&'a mut Span, &'a mut Span),
+    /// A fraction up to 1, in parts per million.
+    Chance(&'a mut u32),
+    /// Lists of nodes.
+    Zones(&'a mut Vec<Vec<NodeId>>),
+}
+
+/// The settings of one protocol.
+pub(crate) trait Configure {
+    /// The keys of `[protocol-config]`, in the order in which they are written.
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)>;
+
+    /// Refuses settings that cannot work.
+    fn check(&self) -> Result<(), String>;
+
+    /// Refuses a run that does not fit these settings.
+    fn check_run(&self, _setup: &Setup) -> Result<(), SetupError> {
+        Ok(())
+    }
+
+    /// The configuration of a node in this run.
+    fn configure(&self, setup: &Setup) -> AnyConfig;
+
+    /// The longest time that a node waits for a leader. The liveness bound is a multiple of it.
+    fn longest_timeout(&self) -> Span;
+
+    /// The liveness bound, given the usual one for its fault model.
+    fn liveness_bound(&self, usual: Span) -> Span {
+        usual
+    }
+
+    /// The profile that supplies the defaults; `None` if the protocol has no profiles.
+    fn profile(&self) -> Option<Profile> {
+        None
+    }
+
+    /// Moves each setting that has its default to the default of another profile.
+    fn set_profile(&mut self, _profile: Profile) {}
+}
+
+macro_rules! dispatch {
+    ($($variant:ident $module:ident,)+) => {
+        /// A protocol by name.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum ProtocolName {
+            $(#[doc = concat!("`", stringify!($module), "`.")] $variant,)+
+        }
+
+        impl ProtocolName {
+            /// All protocols.
+            pub const ALL: [Self; [$(Self::$variant),+].len()] = [$(Self::$variant),+];
+
+            /// The name in scenario files and records.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                [$(stringify!($module)),+][self as usize]
+            }
+
+            pub(crate) fn spec(self) -> &'static Spec {
+                [$(&super::$module::setup::SPEC),+][self as usize]
+            }
+        }
+
+        /// Settings for each protocol. A run uses those of its protocol.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct Settings {
+            $(#[doc = concat!("For `", stringify!($module), "`.")] pub $module: super::$module::setup::Settings,)+
+        }
+
+        impl Default for Settings {
+            fn default() -> Self {
+                Self { $($module: super::$module::setup::defaults(),)+ }
+            }
+        }
+
+        impl Settings {
+            pub(crate) fn of(&self, protocol: ProtocolName) -> &dyn Configure {
+                match protocol {
+                    $(ProtocolName::$variant => &self.$module,)+
+                }
+            }
+
+            pub(crate) fn of_mut(&mut self, protocol: ProtocolName) -> &mut dyn Configure {
+                match protocol {
+                    $(ProtocolName::$variant => &mut self.$module,)+
+                }
+            }
+
+            /// These settings for one protocol, and the defaults for all others.
+            pub(crate) fn only(self, protocol: ProtocolName) -> Self {
+                match protocol {
+                    $(ProtocolName::$variant => Self { $module: self.$module, ..Self::default() },)+
+                }
+            }
+        }
+
+        /// Whether a message is of a kind. It may be of several: a heartbeat is also an append.
+        #[must_use]
+        pub fn is_kind(kind: &str, content: &Content) -> bool {
+            match content {
+                Content::Request { .. } => kind == "request",
+                Content::Answer { .. } => kind == "answer",
+                $(Content::Peer(AnyMessage::$variant(message)) => super::$module::setup::is_kind(kind, message),)+
+            }
+        }
+    };
+}
+
+quorumscope_core::with_protocols!(dispatch);
+
+impl Settings {
+    /// The profile that supplies a protocol's defaults; `None` if it has no profiles.
+    #[must_use]
+    pub fn profile(&self, protocol: ProtocolName) -> Option<Profile> {
+        self.of(protocol).profile()
+    }
+}
+
+impl ProtocolName {
+    /// The protocol of this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|protocol| protocol.name() == name)
+    }
+
+    /// Whether its nodes sign, because some of them may lie.
+    #[must_use]
+    pub fn signs(self) -> bool {
+        self.spec().byzantine
+    }
+
+    /// Whether a change of voters ends one epoch and starts the next.
+    #[must_use]
+    pub fn has_epochs(self) -> bool {
+        self.signs()
+    }
+
+    /// Whether it has a feature.
+    #[must_use]
+    pub fn supports(self, feature: Feature) -> bool {
+        self.spec().features.contains(&feature)
+    }
+
+    /// Whether it serves such reads.
+    #[must_use]
+    pub fn reads(self, how: ReadHow) -> bool {
+        self.supports(match how {
+            ReadHow::Index => Feature::IndexReads,
+            ReadHow::Lease => Feature::LeaseReads,
+            ReadHow::Stale => Feature::StaleReads,
+        })
+    }
+
+    /// The kinds of messages in its runs.
+    #[must_use]
+    pub fn kinds(self) -> Vec<&'static str> {
+        [self.spec().kinds, &["request", "answer"]].concat()
+    }
+
+    /// The kinds of messages of all protocols, each once.
+    #[must_use]
+    pub fn all_kinds() -> Vec<&'static str> {
+        let mut all = Vec::new();
+        for kind in Self::ALL.into_iter().flat_map(Self::kinds) {
+            if !all.contains(&kind) {
+                all.push(kind);
+            }
+        }
+        all
+    }
+
+    /// Whether a run of it can switch this rule off: it is one of its own, or of what it shares with others.
+    #[must_use]
+    pub fn has(self, rule: Rule) -> bool {
+        let family = rule.name().split('.').next();
+        family == Some("session") || family == Some(self.name()) || (family == Some("epoch") && self.has_epochs())
+    }
+
+    /// The protocol whose runs show best what breaks without a rule.
+    #[must_use]
+    pub fn of_rule(rule: Rule) -> Self {
+        Self::ALL.into_iter().find(|protocol| protocol.has(rule)).unwrap_or(Self::Raft)
+    }
+
+    /// The rules that some protocol's run can switch off.
+    pub fn switchable() -> impl Iterator<Item = Rule> {
+        Rule::ALL.into_iter().filter(|rule| Self::ALL.into_iter().any(|protocol| protocol.has(*rule)))
+    }
+}

@@ -1,0 +1,128 @@
+//! What does a sweep over seeds ask of a protocol?
+//!
+//! Each protocol answers in its `explore.rs`: settings that make rare paths common, the counters that a sweep must raise,
+//! and the faults that expose a missing rule.
+
+use quorumscope_core::protocols::raft;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{NodeId, Span};
+
+pub(crate) use super::draw::kind::{Cause, Kind, Limits};
+use super::profile::{Plan, Profile};
+use crate::adversary::Trick;
+use crate::protocols::{ProtocolName, Settings};
+use crate::sim::Coverage;
+
+/// For each of [`Profile::ALL`], the counters that it adds to those of the profile before it.
+pub(crate) type Covers = [&'static [&'static str]; 4];
+
+/// The counters that every protocol must raise.
+const COMMON: Covers = [
+    &["messages delivered", "messages reordered", "syncs", "commits", "entries applied", "client operations ok"],
+    &["crashes", "restarts", "messages dropped", "partitions", "client retries"],
+    &[
+        "messages duplicated",
+        "lost unsynced writes",
+        "one-way cuts",
+        "clock faults",
+        "disk faults",
+        "disks hung",
+        "snapshots taken",
+        "snapshot parts sent",
+        "snapshots installed",
+        "ticks",
+        "values expired",
+        "sessions expired",
+        "duplicates suppressed",
+        "workflow commands",
+        "cluster commands",
+        "pauses",
+        "client operations unknown",
+    ],
+    &[],
+];
+
+/// The settings of one protocol, as a sweep uses them.
+pub(crate) trait Explore {
+    /// Adapts the default settings to a fault profile.
+    fn tune(&mut self, profile: Profile);
+
+    /// Adapts the timeouts to another network.
+    fn pace(&mut self, pace: Pace);
+
+    /// Applies the choices of one seed.
+    fn vary(&mut self, _plan: &Plan, _drawn: &Kind, _voters: &[NodeId]) {}
+
+    /// Whether these settings allow reads under a lease.
+    fn has_leases(&self) -> bool {
+        false
+    }
+
+    /// Whether the protocol promises progress when messages take this long.
+    fn promises_progress(&self, _latency: Span) -> bool {
+        true
+    }
+
+    /// The counters that a sweep must raise, beyond the common ones.
+    fn covers(&self) -> Covers;
+
+    /// The plan that is most likely to expose the absence of a rule.
+    fn hunt(&self, rule: Rule) -> Plan;
+}
+
+/// The speed of a network, relative to a local one.
+#[derive(Clone, Copy)]
+pub(crate) struct Pace(pub(crate) raft::Profile);
+
+impl Pace {
+    /// Scales a duration as the profile scales the election timeout.
+    pub(crate) fn scale(self, span: Span) -> Span {
+        let timeout = |profile| raft::Config::of(profile, Vec::new(), raft::AllOn).election_timeout.1.0;
+        Span(span.0 * timeout(self.0) / timeout(raft::Profile::Lan))
+    }
+
+    /// Scales both ends of a range.
+    pub(crate) fn range(self, (low, high): (Span, Span)) -> (Span, Span) {
+        (self.scale(low), self.scale(high))
+    }
+}
+
+macro_rules! dispatch {
+    ($($variant:ident $module:ident,)+) => {
+        impl Settings {
+            pub(crate) fn sweep(&self, protocol: ProtocolName) -> &dyn Explore {
+                match protocol {
+                    $(ProtocolName::$variant => &self.$module,)+
+                }
+            }
+
+            pub(crate) fn for_each(&mut self, change: impl Fn(&mut dyn Explore)) {
+                $(change(&mut self.$module);)+
+            }
+        }
+    };
+}
+
+quorumscope_core::with_protocols!(dispatch);
+
+impl Profile {
+    /// The counters that a sweep of such runs must raise. If one stays at zero, the sweep has not tested what it claims.
+    #[must_use]
+    pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
+        let own = Settings::default().sweep(protocol).covers();
+        let lies = |name: &str| Trick::of(protocol).any(|trick| name.strip_prefix("lies: ") == Some(trick.name()));
+        let mut counters = own[..=self as usize].concat();
+        let common = COMMON[..=self as usize].concat();
+        counters.retain(|counter| !common.contains(counter));
+        counters.extend(common);
+        counters.extend(Coverage::NAMES.iter().filter(|name| self == Self::Byzantine && lies(name)));
+        counters
+    }
+
+    /// The settings of such a run.
+    pub(crate) fn settings(self) -> Settings {
+        let mut settings = Settings::default();
+        settings.for_each(|settings| settings.tune(self));
+        settings
+    }
+}
