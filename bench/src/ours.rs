@@ -6,7 +6,7 @@ use std::mem;
 use bytes::Bytes;
 use quorumscope_core::entry::{Class, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Effect, Effects, Input, Mail, Protocol};
+use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Mail, Protocol};
 use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft, Snapshots};
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
@@ -16,7 +16,7 @@ use crate::{Cluster, Commands, Setup, Tally};
 
 struct Node {
     raft: Raft,
-    effects: Effects<Message, HardState>,
+    effects: EffectsOf<Raft>,
     tally: Tally,
 }
 

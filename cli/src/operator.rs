@@ -7,6 +7,7 @@
 //! should know.
 
 use quorumscope_core::event::{ChangeFate, Event};
+use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::NodeId;
@@ -61,8 +62,10 @@ pub fn answers(records: &[Record], protocol: ProtocolName) -> Vec<AnswerReport> 
 /// should when its timer runs out.
 fn is_own_idea(record: &Record, records: &[Record]) -> bool {
     let cause = |record: &Record| records.binary_search_by_key(&record.cause?, |cause| cause.id).ok();
-    matches!(record.body, Body::Noted(Event::TransferBegan { .. } | Event::TransferRefused { .. }))
-        && cause(record).is_some_and(|at| records[at].body == Body::DeadlineReached)
+    matches!(
+        record.body,
+        Body::Noted(Event::Raft(raft::Event::TransferBegan { .. }) | Event::Raft(raft::Event::TransferRefused { .. }))
+    ) && cause(record).is_some_and(|at| records[at].body == Body::DeadlineReached)
 }
 
 /// What a record tells an operator, in a word.
@@ -73,15 +76,15 @@ fn outcome(body: &Body) -> Option<&'static str> {
         _ => return None,
     };
     Some(match event {
-        Event::ChangeAccepted { .. } | Event::TransferBegan { .. } => "accepted",
-        Event::ChangeOver { fate: ChangeFate::Committed, .. } => "committed",
-        Event::ChangeOver { fate: ChangeFate::RolledBack, .. } => "rolled back",
-        Event::ChangeOver { fate: ChangeFate::Unknown, .. } => "unknown",
-        Event::LearnerCaughtUp { .. } => "caught up",
-        Event::TransferOver { to, leader } if to == leader => "handed over",
-        Event::TransferOver { .. } => "not handed over",
-        Event::ChangeRefused { .. }
-        | Event::TransferRefused { .. }
+        Event::Raft(raft::Event::ChangeAccepted { .. }) | Event::Raft(raft::Event::TransferBegan { .. }) => "accepted",
+        Event::Raft(raft::Event::ChangeOver { fate: ChangeFate::Committed, .. }) => "committed",
+        Event::Raft(raft::Event::ChangeOver { fate: ChangeFate::RolledBack, .. }) => "rolled back",
+        Event::Raft(raft::Event::ChangeOver { fate: ChangeFate::Unknown, .. }) => "unknown",
+        Event::Raft(raft::Event::LearnerCaughtUp { .. }) => "caught up",
+        Event::Raft(raft::Event::TransferOver { to, leader }) if to == leader => "handed over",
+        Event::Raft(raft::Event::TransferOver { .. }) => "not handed over",
+        Event::Raft(raft::Event::ChangeRefused { .. })
+        | Event::Raft(raft::Event::TransferRefused { .. })
         | Event::Epoch(
             epoch::Event::ChangeVoid { .. } | epoch::Event::ChangeRefused | epoch::Event::ChangeUnheard { .. },
         ) => REFUSED,

@@ -13,6 +13,7 @@
 
 mod effects;
 mod operator;
+mod status;
 
 use core::fmt::Debug;
 use core::hash::Hash;
@@ -25,16 +26,21 @@ use serde::{Deserialize, Serialize};
 use crate::crypto::Claim;
 use crate::edge::Edge;
 use crate::entry::Proposal;
-use crate::event::Event;
 use crate::membership::MembershipChange;
-use crate::record::{AnyHard, AnyMessage, NodeStatus};
 use crate::replica::evidence::Conviction;
 use crate::replica::{Bundle, Reply};
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
 
 pub use effects::{Effects, Mail};
-pub use operator::OperatorAnswer;
+pub use operator::{ChangeFate, ChangeRefusal, OperatorAnswer, TransferRefusal};
+pub use status::{Progress, Role, Status, Timer, TimerKind, Transfer};
+
+/// An effect of protocol `P`.
+pub type EffectOf<P> = Effect<<P as Protocol>::Message, <P as Protocol>::Hard, <P as Protocol>::Event>;
+
+/// The effect buffer of protocol `P`.
+pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard, <P as Protocol>::Event>;
 
 /// A deterministic protocol: the same inputs at the same times give the same effects.
 ///
@@ -76,9 +82,13 @@ pub use operator::OperatorAnswer;
 ///     came on.
 pub trait Protocol: Clone {
     /// What its nodes say to each other.
-    type Message: Clone + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de> + Into<AnyMessage>;
+    type Message: Clone + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
     /// What it must not forget apart from the log.
-    type Hard: Hard + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de> + Into<AnyHard>;
+    type Hard: Hard + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
+    /// What its nodes report about their decisions.
+    type Event: Clone + Debug;
+    /// The part of a node's [`Status`] that only this protocol has.
+    type Detail: Debug;
     /// Validated settings, shared by all nodes.
     type Config: Clone + Debug;
 
@@ -90,7 +100,7 @@ pub trait Protocol: Clone {
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, seed: u64, now: Now) -> Self;
 
     /// Takes one input and writes down what follows from it.
-    fn step(&mut self, now: Now, input: Input<Self::Message>, out: &mut Effects<Self::Message, Self::Hard>);
+    fn step(&mut self, now: Now, input: Input<Self::Message>, out: &mut EffectsOf<Self>);
 
     /// When it wants to be woken, on its own monotonic clock. One deadline a node, no ticks.
     fn next_deadline(&self) -> Option<Mono>;
@@ -102,7 +112,7 @@ pub trait Protocol: Clone {
     }
 
     /// What an observer may know of it now; a projection, without influence.
-    fn status(&self) -> NodeStatus;
+    fn status(&self) -> Status<Self::Detail>;
 
     /// The signatures that have to hold before a message of `from` is handed in, those inside of certificates
     /// included. A protocol whose nodes believe each other has none.
@@ -308,7 +318,7 @@ pub enum Outcome {
 
 /// What goes out, in order.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Effect<M, H> {
+pub enum Effect<M, H, E> {
     /// Send a message to a peer, not before `after` is durable.
     Send {
         /// To whom.
@@ -358,7 +368,7 @@ pub enum Effect<M, H> {
     /// An invariant of our own does not hold: stop the node.
     Broken(&'static str),
     /// What happened, for people. Dropping it changes nothing.
-    Note(Event),
+    Note(E),
     /// Ask the state machine, which has applied everything up to `index`, and answer the client by
     /// [`Outcome::Read`].
     Read {

@@ -14,27 +14,27 @@
 //! * a message is on its way from `Departed` to `Delivered` or `Dropped`; before
 //!   that it waits at its sender for a write.
 //!
-//! Read `command` next for what people ask for, `status` for what a node shows.
+//! Read `command` next for what people ask for, `any` for the types that join all protocols.
 
-use core::hash::{Hash, Hasher};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
-use crate::protocol::Outcome;
-use crate::protocols::raft;
-use crate::protocols::{hotstuff, hybrid, pbft};
-use crate::replica::epoch::{self, Kept as _};
-use crate::storage::{Hard, Write};
+use crate::protocol::{Outcome, Status};
+use crate::snapshot::{Base, SnapshotMeta};
+use crate::storage::Write;
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Time,
 };
 
+mod any;
 mod command;
-mod status;
 
+pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::Command;
-pub use status::{Detail, NodeState, NodeStatus, Progress, Role, Timer, TimerKind, Transfer};
+
+pub use crate::protocol::{Progress, Role, Timer, TimerKind, Transfer};
 
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,133 +53,31 @@ pub struct Record {
     pub body: Body,
 }
 
-/// A message of any protocol. It is hashed as the protocol's own, so that a run has its digest whichever it is made of.
+/// The status of a node of any protocol.
+pub type NodeStatus = Status<Detail>;
+
+/// The whole of a node, for resynchronization.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AnyMessage {
-    /// A Raft message.
-    Raft(raft::Message),
-    /// A PBFT message.
-    Pbft(pbft::Message),
-    /// A HotStuff message.
-    HotStuff(hotstuff::Message),
-    /// A message of the hybrid.
-    Hybrid(hybrid::Message),
-}
-
-impl Hash for AnyMessage {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Raft(message) => message.hash(state),
-            Self::Pbft(message) => message.hash(state),
-            Self::HotStuff(message) => message.hash(state),
-            Self::Hybrid(message) => message.hash(state),
-        }
-    }
-}
-
-impl From<raft::Message> for AnyMessage {
-    fn from(message: raft::Message) -> Self {
-        Self::Raft(message)
-    }
-}
-
-impl From<pbft::Message> for AnyMessage {
-    fn from(message: pbft::Message) -> Self {
-        Self::Pbft(message)
-    }
-}
-
-impl From<hotstuff::Message> for AnyMessage {
-    fn from(message: hotstuff::Message) -> Self {
-        Self::HotStuff(message)
-    }
-}
-
-impl From<hybrid::Message> for AnyMessage {
-    fn from(message: hybrid::Message) -> Self {
-        Self::Hybrid(message)
-    }
-}
-
-/// The hard state of any protocol. It is hashed as the protocol's own.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AnyHard {
-    /// Raft's term and vote.
-    Raft(raft::HardState),
-    /// What a PBFT replica has said, and its proofs.
-    Pbft(Box<pbft::HardState>),
-    /// HotStuff's promises, certificates and blocks.
-    HotStuff(Box<hotstuff::HardState>),
-    /// What a replica of the hybrid must not forget of each phase.
-    Hybrid(Box<hybrid::HardState>),
-}
-
-impl AnyHard {
-    /// Its part about epochs; `None` where voters change without any.
-    #[must_use]
-    pub fn epoch(&self) -> Option<&epoch::HardState> {
-        match self {
-            Self::Raft(_) => None,
-            Self::Pbft(hard) => Some(hard.epoch()),
-            Self::HotStuff(hard) => Some(hard.epoch()),
-            Self::Hybrid(hard) => Some(hard.epoch()),
-        }
-    }
-}
-
-impl Default for AnyHard {
-    /// Nothing was written yet, in whichever protocol: the first write takes its place.
-    fn default() -> Self {
-        Self::Raft(raft::HardState::default())
-    }
-}
-
-impl Hash for AnyHard {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Raft(hard) => hard.hash(state),
-            Self::Pbft(hard) => hard.hash(state),
-            Self::HotStuff(hard) => hard.hash(state),
-            Self::Hybrid(hard) => hard.hash(state),
-        }
-    }
-}
-
-impl Hard for AnyHard {
-    /// What a later write says of another protocol takes the place of what was there.
-    fn absorb(&mut self, later: Self) {
-        match (self, later) {
-            (Self::Raft(hard), Self::Raft(later)) => hard.absorb(later),
-            (Self::Pbft(hard), Self::Pbft(later)) => hard.absorb(*later),
-            (Self::HotStuff(hard), Self::HotStuff(later)) => hard.absorb(*later),
-            (Self::Hybrid(hard), Self::Hybrid(later)) => hard.absorb(*later),
-            (hard, later) => *hard = later,
-        }
-    }
-}
-
-impl From<raft::HardState> for AnyHard {
-    fn from(hard: raft::HardState) -> Self {
-        Self::Raft(hard)
-    }
-}
-
-impl From<pbft::HardState> for AnyHard {
-    fn from(hard: pbft::HardState) -> Self {
-        Self::Pbft(Box::new(hard))
-    }
-}
-
-impl From<hotstuff::HardState> for AnyHard {
-    fn from(hard: hotstuff::HardState) -> Self {
-        Self::HotStuff(Box::new(hard))
-    }
-}
-
-impl From<hybrid::HardState> for AnyHard {
-    fn from(hard: hybrid::HardState) -> Self {
-        Self::Hybrid(Box::new(hard))
-    }
+pub struct NodeState {
+    /// How often it has started.
+    pub incarnation: Incarnation,
+    /// Whether it runs.
+    pub up: bool,
+    /// What an observer may know.
+    pub status: NodeStatus,
+    /// Hard state.
+    pub hard: AnyHard,
+    /// Its volatile log, after `base`.
+    pub log: Vec<Arc<crate::entry::Entry>>,
+    /// The last entry that was compacted away.
+    #[serde(default)]
+    pub base: Base,
+    /// What its newest snapshot stands for.
+    #[serde(default)]
+    pub snapshot: Option<SnapshotMeta>,
+    /// Whether its store was never formatted, or was lost.
+    #[serde(default)]
+    pub new_disk: bool,
 }
 
 /// What happened.

@@ -17,9 +17,9 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{Effects, Input, OperatorAnswer, Outcome, Protocol, ReadRequest};
+use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::{Log, Raft};
-use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record};
+use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Term, Ticket, Time, Wall};
@@ -57,12 +57,12 @@ struct Waiting<M> {
 
 /// One running node, without its surroundings.
 #[derive(Debug)]
-pub(crate) struct Executor<P: Protocol> {
+pub(crate) struct Executor<P: Recordable> {
     node: NodeId,
     incarnation: Incarnation,
     clock: Clock,
     protocol: P,
-    effects: Effects<P::Message, P::Hard>,
+    effects: EffectsOf<P>,
     hard: P::Hard,
     log: Log,
     /// The newest snapshot, durable or being written.
@@ -94,7 +94,7 @@ pub(crate) struct Executor<P: Protocol> {
     tags: bool,
 }
 
-impl<P: Protocol> Executor<P> {
+impl<P: Recordable> Executor<P> {
     /// Starts a node from what its store holds.
     pub(crate) fn start(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, clock: Clock) -> Self {
         let now = clock.now();
@@ -311,7 +311,7 @@ impl<P: Protocol> Executor<P> {
         let state = NodeState {
             incarnation: self.incarnation,
             up: !self.broken,
-            status: self.protocol.status(),
+            status: self.protocol.node_status(),
             hard: self.hard.clone().into(),
             log: self.log.iter().cloned().collect(),
             base: self.log.base(),
@@ -341,7 +341,7 @@ impl<P: Protocol> Executor<P> {
     /// What the node says of itself.
     pub(crate) fn report(&self) -> Report {
         Report {
-            status: self.protocol.status(),
+            status: self.protocol.node_status(),
             log: self.log.iter().cloned().collect(),
             base: self.log.base(),
             state: (self.applied, self.machine.digest()),

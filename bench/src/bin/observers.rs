@@ -12,7 +12,7 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
+use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Protocol};
 use quorumscope_core::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply,
 };
@@ -30,7 +30,7 @@ const VOTERS: u32 = 3;
 /// A leader, and the answers of those whom it feeds.
 struct Led {
     raft: Raft,
-    effects: Effects<Message, HardState>,
+    effects: EffectsOf<Raft>,
     inputs: VecDeque<Input<Message>>,
     late: Vec<Input<Message>>,
     now: Now,

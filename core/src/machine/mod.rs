@@ -19,6 +19,7 @@ mod expiry;
 pub mod kv;
 pub mod look;
 mod refusal;
+pub(crate) mod rules;
 pub mod session;
 #[cfg(test)]
 mod session_tests;

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use super::{Effect, OperatorAnswer, Outcome, ReadHow, ReadRequest};
 use crate::edge::Edge;
-use crate::event::Event;
 use crate::replica::request;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
@@ -24,8 +23,8 @@ pub struct Mail<M> {
 
 /// A reused buffer of effects.
 #[derive(Clone, Debug)]
-pub struct Effects<M, H> {
-    list: Vec<Effect<M, H>>,
+pub struct Effects<M, H, E> {
+    list: Vec<Effect<M, H, E>>,
     /// What an executor without a store sends: it waits for nothing.
     mail: Vec<Mail<M>>,
     listening: bool,
@@ -44,13 +43,13 @@ enum Executor {
     InMemory,
 }
 
-impl<M, H> Default for Effects<M, H> {
+impl<M, H, E> Default for Effects<M, H, E> {
     fn default() -> Self {
         Self { list: Vec::new(), mail: Vec::new(), listening: false, executor: Executor::Reports }
     }
 }
 
-impl<M, H> Effects<M, H> {
+impl<M, H, E> Effects<M, H, E> {
     /// An empty buffer that drops notes.
     #[must_use]
     pub fn new() -> Self {
@@ -82,7 +81,7 @@ impl<M, H> Effects<M, H> {
 
     /// An empty buffer for the same executor, for a protocol that runs inside of another one.
     #[must_use]
-    pub fn alike<N, I>(&self) -> Effects<N, I> {
+    pub fn alike<N, I, F>(&self) -> Effects<N, I, F> {
         Effects { list: Vec::new(), mail: Vec::new(), listening: self.listening, executor: self.executor }
     }
 
@@ -104,7 +103,7 @@ impl<M, H> Effects<M, H> {
     /// and the copy would wait for stores that have just been made. For what each commit needs; the rest is pushed
     /// as usual, which is less code.
     #[inline(always)]
-    fn push(&mut self, effect: impl FnOnce() -> Effect<M, H>) {
+    fn push(&mut self, effect: impl FnOnce() -> Effect<M, H, E>) {
         self.list.extend(core::iter::once_with(effect));
     }
 
@@ -168,7 +167,7 @@ impl<M, H> Effects<M, H> {
 
     /// Notes an event; the closure runs only where somebody listens.
     #[inline]
-    pub fn note(&mut self, event: impl FnOnce() -> Event) {
+    pub fn note(&mut self, event: impl FnOnce() -> E) {
         if self.listening {
             self.list.push(Effect::Note(event()));
         }
@@ -189,13 +188,13 @@ impl<M, H> Effects<M, H> {
     }
 
     /// Takes the effects in order and leaves the buffer empty with its memory.
-    pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M, H>> {
+    pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M, H, E>> {
         self.list.drain(..)
     }
 
     /// The effects in order, for an executor that takes from them what it needs and then [clears](Self::clear) the
     /// buffer: nothing is copied that stays.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H>> {
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
         self.list.iter_mut()
     }
 
@@ -206,7 +205,7 @@ impl<M, H> Effects<M, H> {
 
     /// The effects so far.
     #[must_use]
-    pub fn as_slice(&self) -> &[Effect<M, H>] {
+    pub fn as_slice(&self) -> &[Effect<M, H, E>] {
         &self.list
     }
 

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::event::{ChangeFate, ChangeRefusal, TransferRefusal};
+use crate::membership::Nonsense;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// The answer to [`Input::Reconfigure`](super::Input::Reconfigure) and
@@ -45,4 +45,49 @@ pub enum OperatorAnswer {
         /// Who leads.
         leader: NodeId,
     },
+}
+
+/// What became of a change of members that a leader had accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ChangeFate {
+    /// It is committed and stays.
+    Committed,
+    /// Another leader's log has taken its place here. It can only come back where a node that still holds it is elected.
+    RolledBack,
+    /// A snapshot has taken the place of the log: the members in it tell.
+    Unknown,
+}
+
+/// Why a change of members was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ChangeRefusal {
+    /// Only the leader changes members.
+    NotLeader {
+        /// Who may know better.
+        leader: Option<NodeId>,
+    },
+    /// One change at a time: that at `index` is not committed, or joint.
+    Pending {
+        /// Where it stands.
+        index: LogIndex,
+    },
+    /// The leader has not committed in its term: what an older leader changed may be unknown to it.
+    NothingCommittedInTerm,
+    /// A learner that lags would hold up every commit (thesis §4.2.1).
+    NotCaughtUp(NodeId),
+    /// It makes no sense for the configuration that acts.
+    Nonsense(Nonsense),
+}
+
+/// Why leadership is not handed over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum TransferRefusal {
+    /// The node asked does not lead.
+    NotLeader,
+    /// The target leads already.
+    LeadsAlready,
+    /// The target has no vote.
+    NotAVoter,
+    /// Leadership is being handed over to this node already.
+    UnderWay(NodeId),
 }

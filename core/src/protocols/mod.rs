@@ -7,6 +7,7 @@ pub mod hotstuff;
 pub mod hybrid;
 pub mod pbft;
 pub mod raft;
+mod rules;
 
 /// Calls a macro with the list of all protocols, as `Variant module,` pairs.
 ///

@@ -100,11 +100,11 @@ impl<H: Default> Persist<H> {
     }
 
     /// Ends the step's write, where there is one: `numbers` are those that each hard state says anew. Returns its ticket.
-    pub(crate) fn flush<M>(
+    pub(crate) fn flush<M, E>(
         &mut self,
         numbers: impl FnOnce(&mut H),
         last: LogIndex,
-        out: &mut Effects<M, H>,
+        out: &mut Effects<M, H, E>,
     ) -> Option<Ticket> {
         let mut write = self.open.take()?;
         numbers(write.hard.get_or_insert_default());

@@ -172,7 +172,7 @@ impl Pool {
     }
 
     /// Takes verified bundles of clients and answers those that need no place: refused, or executed before.
-    pub fn take_in<M, H>(&mut self, now: Mono, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H>) {
+    pub fn take_in<M, H, E>(&mut self, now: Mono, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
         for bundle in bundles {
             match self.admit(now, Arc::clone(&bundle)) {
                 Admission::Pooled | Admission::Known | Admission::Malformed => {}

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol};
+use quorumscope_core::protocol::{Applied, Effect, EffectOf, Effects, Input, Outcome, Protocol};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Wall};
 
@@ -105,7 +105,7 @@ impl<P: Protocol> Copy<P> {
     /// Does at once what a step asks for. `None` where it cannot be done.
     fn execute(
         &mut self,
-        effect: Effect<P::Message, P::Hard>,
+        effect: EffectOf<P>,
         inputs: &mut VecDeque<Input<P::Message>>,
         spoken: &mut Vec<Spoken<P::Message>>,
     ) -> Option<()> {

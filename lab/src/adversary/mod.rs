@@ -25,7 +25,7 @@ use quorumscope_core::crypto::{Signature, Signer, Statement};
 use quorumscope_core::few;
 use quorumscope_core::protocol::Protocol;
 use quorumscope_core::quorum::Byzantine;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Recordable};
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span};
@@ -164,7 +164,7 @@ pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
 }
 
 /// The lies of one protocol. A crash-tolerant protocol keeps the defaults, which never lie.
-pub(crate) trait Deceive: Protocol {
+pub(crate) trait Deceive: Recordable {
     /// The messages that replace one of the liar's own; `None` if the trick does not change it.
     fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Means<'_, Self>) -> Option<Vec<Self::Message>> {
         None

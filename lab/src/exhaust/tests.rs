@@ -143,7 +143,7 @@ fn worlds_with_one_key_have_the_same_futures() {
 fn nodes_with_one_projection_behave_alike() {
     let config = Bounds { terms: 3, ..Bounds::default() }.config();
     let names = [0, 1, 2];
-    let key = |local: &Local| local.projection(&local.raft.status(), &names);
+    let key = |local: &Local| local.projection(&local.raft.status().map(Into::into), &names);
     let mut known: BTreeMap<u128, Local> = BTreeMap::new();
     let mut messages: [Vec<Message>; 3] = Default::default();
     let mut queue: Vec<Local> = (1..=3).map(|node| Local::fresh(&config, NodeId(node))).collect();

@@ -7,11 +7,12 @@
 use std::marker::PhantomData;
 
 use quorumscope_core::crypto::Claim;
+use quorumscope_core::event::Event;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
+use quorumscope_core::protocol::{Effect, EffectsOf, Input, Protocol};
 use quorumscope_core::protocols::raft::Raft;
-use quorumscope_core::record::{AnyHard, AnyMessage, NodeStatus, Role};
+use quorumscope_core::record::{AnyHard, AnyMessage, Detail, NodeStatus, Recordable as _, Role};
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
@@ -42,7 +43,7 @@ fn recover<P: Listed>(config: &P::Config, node: NodeId, image: &DiskImage<AnyHar
     Box::new(P::recover(config, node, &image, seed, now))
 }
 
-fn step<P: Listed>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &mut Effects<AnyMessage, AnyHard>) {
+fn step<P: Listed>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &mut EffectsOf<AnyProtocol>) {
     let Some(input) = input.with_message(P::own) else { return };
     let mut inner = out.alike();
     protocol.step(now, input, &mut inner);
@@ -59,7 +60,7 @@ fn step<P: Listed>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &m
             Effect::Broken(fact) => {
                 out.check(false, fact);
             }
-            Effect::Note(event) => out.note(|| event),
+            Effect::Note(event) => out.note(|| event.into()),
             Effect::Read { request, index, how } => out.read(request, index, how),
         }
     }
@@ -123,6 +124,8 @@ macro_rules! one_of {
         impl Protocol for AnyProtocol {
             type Message = AnyMessage;
             type Hard = AnyHard;
+            type Event = Event;
+            type Detail = Detail;
             type Config = AnyConfig;
 
             fn recover(config: &AnyConfig, node: NodeId, image: &DiskImage<AnyHard>, seed: u64, now: Now) -> Self {
@@ -131,7 +134,7 @@ macro_rules! one_of {
                 }
             }
 
-            fn step(&mut self, now: Now, input: Input<AnyMessage>, out: &mut Effects<AnyMessage, AnyHard>) {
+            fn step(&mut self, now: Now, input: Input<AnyMessage>, out: &mut EffectsOf<AnyProtocol>) {
                 match self {
                     $(Self::$name(protocol) => step(protocol.as_mut(), now, input, out),)+
                 }
@@ -151,7 +154,7 @@ macro_rules! one_of {
 
             fn status(&self) -> NodeStatus {
                 match self {
-                    $(Self::$name(protocol) => protocol.status(),)+
+                    $(Self::$name(protocol) => protocol.node_status(),)+
                 }
             }
 

@@ -11,7 +11,7 @@ use quorumscope_core::machine::session::SessionAnswer;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::{self, rounds, threat};
 use quorumscope_core::protocols::raft::{AppendEntries, Config, Log, Message, Switches};
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::protocols::{hotstuff, pbft, raft};
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::{epoch, evidence};
 
@@ -23,15 +23,17 @@ impl Coverage {
     /// A node noted this.
     pub(crate) fn noted(&mut self, event: &Event) {
         let is = |yes: bool| u64::from(yes);
-        self.transfers_resumed += is(matches!(event, Event::SnapshotTransferResumed { .. }));
-        self.transfers_superseded += is(matches!(event, Event::SnapshotPartsDropped { by: Some(_), .. }));
-        self.transfers_not_needed += is(matches!(event, Event::SnapshotPartsDropped { by: None, .. }));
-        self.preferred += is(matches!(event, Event::LeadershipPreferred { .. }));
-        self.left_to_others += is(matches!(event, Event::DiskHangs { .. }));
-        self.windows_full += is(matches!(event, Event::WindowFull { .. }));
-        self.pre_votes += is(matches!(event, Event::BecamePreCandidate { .. }));
-        self.back_ups += is(matches!(event, Event::NextIndexMoved { .. }));
-        self.truncations += is(matches!(event, Event::LogTruncated { .. }));
+        self.transfers_resumed += is(matches!(event, Event::Raft(raft::Event::SnapshotTransferResumed { .. })));
+        self.transfers_superseded +=
+            is(matches!(event, Event::Raft(raft::Event::SnapshotPartsDropped { by: Some(_), .. })));
+        self.transfers_not_needed +=
+            is(matches!(event, Event::Raft(raft::Event::SnapshotPartsDropped { by: None, .. })));
+        self.preferred += is(matches!(event, Event::Raft(raft::Event::LeadershipPreferred { .. })));
+        self.left_to_others += is(matches!(event, Event::Raft(raft::Event::DiskHangs { .. })));
+        self.windows_full += is(matches!(event, Event::Raft(raft::Event::WindowFull { .. })));
+        self.pre_votes += is(matches!(event, Event::Raft(raft::Event::BecamePreCandidate { .. })));
+        self.back_ups += is(matches!(event, Event::Raft(raft::Event::NextIndexMoved { .. })));
+        self.truncations += is(matches!(event, Event::Raft(raft::Event::LogTruncated { .. })));
         if let Event::Pbft(event) | Event::Opening(event) = event {
             self.noted_pbft(event);
         }
@@ -51,7 +53,7 @@ impl Coverage {
         if let Event::Hybrid(event) = event {
             self.noted_hybrid(event);
         }
-        if let Event::SnapshotStarted { reason, .. } = event {
+        if let Event::Raft(raft::Event::SnapshotStarted { reason, .. }) = event {
             self.snapshots_by_entries += is(matches!(reason, SnapshotReason::Entries(_)));
             self.snapshots_by_bytes += is(matches!(reason, SnapshotReason::Bytes(_)));
             self.snapshots_by_interval += is(matches!(reason, SnapshotReason::Interval(_)));

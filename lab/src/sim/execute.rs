@@ -10,7 +10,7 @@ use std::sync::Arc;
 use quorumscope_core::digest::Chain;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::protocol::{Applied, Effect, Effects, Input, Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocol::{Applied, Effect, Effects, EffectsOf, Input, Outcome, ReadHow, ReadRequest};
 use quorumscope_core::record::{Body, Endpoint, Role};
 use quorumscope_core::storage::{Hard as _, Write};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Span, Term, Ticket};
@@ -125,7 +125,7 @@ impl<P: Subject> World<P> {
         index: usize,
         first: RecordId,
         input: Input<P::Message>,
-        effects: &mut Effects<P::Message, P::Hard>,
+        effects: &mut EffectsOf<P>,
     ) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_liar())?;
         node.protocol.as_mut()?.step(node.clock.read(self.now), input, effects);
@@ -141,7 +141,7 @@ impl<P: Subject> World<P> {
         &mut self,
         index: usize,
         first: RecordId,
-        effects: &mut Effects<P::Message, P::Hard>,
+        effects: &mut EffectsOf<P>,
     ) -> Option<(LogIndex, Vec<Applied>)> {
         let mut reported: Option<(LogIndex, Vec<Applied>)> = None;
         for effect in effects.drain() {
@@ -179,9 +179,10 @@ impl<P: Subject> World<P> {
                     self.halt(index, first, fact);
                     return None;
                 }
-                Effect::Note(ref event) => {
-                    self.coverage.noted(event);
-                    self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event.clone()));
+                Effect::Note(event) => {
+                    let event = event.into();
+                    self.coverage.noted(&event);
+                    self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event));
                 }
             }
         }
@@ -456,7 +457,7 @@ impl<P: Subject> World<P> {
         }
         let stamp = self.stamp(index, Some(first));
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let status = node.protocol.as_ref().map(|protocol| protocol.status());
+        let status = node.protocol.as_ref().map(|protocol| protocol.node_status());
         let changed = status.is_some() && status != node.recorded;
         let recorder = &mut self.recorder;
         match status {

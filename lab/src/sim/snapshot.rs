@@ -83,7 +83,7 @@ fn view_of_node<P: Subject>(node: &Node<P>) -> NodeView {
         incarnation: node.incarnation,
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
-        status: node.protocol.as_ref().map(|protocol| protocol.status()).unwrap_or_default(),
+        status: node.protocol.as_ref().map(|protocol| protocol.node_status()).unwrap_or_default(),
         durable: untouched.map_or(LogIndex(u64::MAX), LogIndex::previous).min(disk.image.last_index()).min(last),
         base,
         log,

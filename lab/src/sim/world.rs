@@ -16,7 +16,7 @@ use quorumscope_core::digest::Chain;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::Effects;
+use quorumscope_core::protocol::EffectsOf;
 use quorumscope_core::record::{AnyMessage, Began, Body, NodeStatus, Role};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
@@ -156,7 +156,7 @@ pub(crate) struct World<P: Subject> {
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
     /// What a step writes its effects into; a reused buffer.
-    pub(crate) effects: Option<Box<Effects<P::Message, P::Hard>>>,
+    pub(crate) effects: Option<Box<EffectsOf<P>>>,
     /// Keys, where nodes may lie.
     pub(crate) trust: Option<Trust>,
     /// What the message at hand claims; a reused buffer.
@@ -320,7 +320,7 @@ where
             lies: node.liar.is_some(),
             incarnation: node.incarnation,
             new_disk: image.format.is_none(),
-            status: protocol.map(|protocol| protocol.status()).unwrap_or_default(),
+            status: protocol.map(|protocol| protocol.node_status()).unwrap_or_default(),
             log: protocol.map(Subject::log),
             members: protocol.and_then(Subject::members),
             commit: protocol.map_or(LogIndex::ZERO, Subject::commit),

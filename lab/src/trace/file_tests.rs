@@ -7,6 +7,7 @@ use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
 use quorumscope_core::event::{Event, Refusal};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Outcome, ReadHow};
+use quorumscope_core::protocols::raft;
 use quorumscope_core::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, HardState, InstallOutcome, InstallSnapshot, InstallSnapshotReply,
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
@@ -158,14 +159,14 @@ fn bodies() -> Vec<Body> {
         new_disk: true,
     };
     let (client, number) = (ClientId(1), RequestNumber(2));
-    let decided = Event::VoteDecided {
+    let decided = Event::Raft(raft::Event::VoteDecided {
         pre_vote: true,
         term: Term(2),
         candidate: NODE,
         candidate_last: (LogIndex(1), Term(1)),
         own_last: (LogIndex(1), Term(1)),
         refusal: Some(Refusal::AlreadyVotedFor(NODE)),
-    };
+    });
     let mut bodies = vec![
         Body::Began(began),
         Body::Started { incarnation: Incarnation(1), mono: Mono(BIG), rate_ppm: 1_000_000, new_disk: true },

@@ -11,6 +11,7 @@ mod hybrid;
 mod pbft;
 
 use quorumscope_core::event::{ChangeFate, Event, FollowerReason};
+use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{Body, DropReason, Fate, Record, Verdict};
 use quorumscope_core::types::{NodeId, RecordId};
 
@@ -125,29 +126,35 @@ fn about<'a>(template: &str, message: RecordId, lookup: impl Fn(RecordId) -> Opt
 /// Roles are headlines; votes and repairs are details; the rest is drawn.
 fn note(node: NodeId, event: &Event) -> Option<Line> {
     match event {
-        Event::BecameFollower { reason: FollowerReason::Removed, .. } => {
+        Event::Raft(raft::Event::BecameFollower { reason: FollowerReason::Removed, .. }) => {
             headline(fill(text::REMOVED, &[("node", &node)]))
         }
-        Event::BecameFollower { term, reason: FollowerReason::QuorumLost, .. } => {
+        Event::Raft(raft::Event::BecameFollower { term, reason: FollowerReason::QuorumLost, .. }) => {
             headline(fill(text::QUORUM_LOST, &[("node", &node), ("term", &term.0)]))
         }
-        Event::DiskHangs { .. } => headline(fill(text::DISK_HANGS, &[("node", &node)])),
-        Event::BecameFollower { reason: FollowerReason::LeaderSilent, .. } => {
+        Event::Raft(raft::Event::DiskHangs { .. }) => headline(fill(text::DISK_HANGS, &[("node", &node)])),
+        Event::Raft(raft::Event::BecameFollower { reason: FollowerReason::LeaderSilent, .. }) => {
             detail(fill(text::LEADER_SILENT, &[("node", &node)]))
         }
         // Who has no vote follows too, and is no follower for that.
-        Event::BecameFollower { term, leader: Some(leader), reason: FollowerReason::LeaderOfThisTerm } => {
-            detail(fill(text::FOLLOWS, &[("node", &node), ("leader", leader), ("term", &term.0)]))
+        Event::Raft(raft::Event::BecameFollower {
+            term,
+            leader: Some(leader),
+            reason: FollowerReason::LeaderOfThisTerm,
+        }) => detail(fill(text::FOLLOWS, &[("node", &node), ("leader", leader), ("term", &term.0)])),
+        Event::Raft(raft::Event::BecameFollower { term, .. }) => {
+            detail(fill(text::FOLLOWER, &[("node", &node), ("term", &term.0)]))
         }
-        Event::BecameFollower { term, .. } => detail(fill(text::FOLLOWER, &[("node", &node), ("term", &term.0)])),
-        Event::BecamePreCandidate { prospective } => {
+        Event::Raft(raft::Event::BecamePreCandidate { prospective }) => {
             detail(fill(text::PRE_CANDIDATE, &[("node", &node), ("term", &prospective.0)]))
         }
-        Event::BecameCandidate { term } => headline(fill(text::CANDIDATE, &[("node", &node), ("term", &term.0)])),
-        Event::BecameLeader { term, votes: voters } => {
+        Event::Raft(raft::Event::BecameCandidate { term }) => {
+            headline(fill(text::CANDIDATE, &[("node", &node), ("term", &term.0)]))
+        }
+        Event::Raft(raft::Event::BecameLeader { term, votes: voters }) => {
             headline(fill(text::LEADER, &[("node", &node), ("term", &term.0), ("count", &votes(voters.len()))]))
         }
-        Event::VoteDecided { pre_vote, term, candidate, refusal, .. } => {
+        Event::Raft(raft::Event::VoteDecided { pre_vote, term, candidate, refusal, .. }) => {
             let template = match (pre_vote, refusal) {
                 (false, None) => text::VOTED,
                 (false, Some(_)) => text::REFUSED,
@@ -156,22 +163,22 @@ fn note(node: NodeId, event: &Event) -> Option<Line> {
             };
             detail(fill(template, &[("node", &node), ("candidate", candidate), ("term", &term.0)]))
         }
-        Event::EntriesAppended { first, last, .. } => {
+        Event::Raft(raft::Event::EntriesAppended { first, last, .. }) => {
             detail(fill(text::APPENDED, &[("node", &node), ("entries", &entries(*first, *last))]))
         }
-        Event::LogTruncated { from, through, .. } => {
+        Event::Raft(raft::Event::LogTruncated { from, through, .. }) => {
             detail(fill(text::TRUNCATED, &[("node", &node), ("entries", &entries(*from, *through))]))
         }
-        Event::AppendRefused { leader, .. } => {
+        Event::Raft(raft::Event::AppendRefused { leader, .. }) => {
             detail(fill(text::APPEND_REFUSED, &[("node", &node), ("leader", leader)]))
         }
-        Event::MembershipActs { members: acting, .. } => {
+        Event::Raft(raft::Event::MembershipActs { members: acting, .. }) => {
             detail(fill(text::MEMBERS, &[("node", &node), ("members", &members(acting))]))
         }
-        Event::ChangeAccepted { index, .. } => {
+        Event::Raft(raft::Event::ChangeAccepted { index, .. }) => {
             headline(fill(text::CHANGE_ACCEPTED, &[("node", &node), ("index", index)]))
         }
-        Event::ChangeOver { index, fate } => {
+        Event::Raft(raft::Event::ChangeOver { index, fate }) => {
             let values: [(&str, &dyn core::fmt::Display); 2] = [("node", &node), ("index", index)];
             match fate {
                 ChangeFate::Committed => detail(fill(text::CHANGE_COMMITTED, &values)),
@@ -179,46 +186,58 @@ fn note(node: NodeId, event: &Event) -> Option<Line> {
                 ChangeFate::Unknown => headline(fill(text::CHANGE_UNKNOWN, &values)),
             }
         }
-        Event::LearnerCaughtUp { learner, .. } => headline(fill(text::CAUGHT_UP, &[("learner", learner)])),
+        Event::Raft(raft::Event::LearnerCaughtUp { learner, .. }) => {
+            headline(fill(text::CAUGHT_UP, &[("learner", learner)]))
+        }
         // Who took over is told as the new leader, and who leads on as one that gave the transfer up.
-        Event::TransferOver { to, leader } if to != leader && *leader != node => {
+        Event::Raft(raft::Event::TransferOver { to, leader }) if to != leader && *leader != node => {
             headline(fill(text::TRANSFER_FAILED, &[("node", &node), ("to", to), ("leader", leader)]))
         }
-        Event::ChangeRefused { .. } => headline(fill(text::CHANGE_REFUSED, &[("node", &node)])),
-        Event::LogCompacted { snapshot, .. } => {
+        Event::Raft(raft::Event::ChangeRefused { .. }) => headline(fill(text::CHANGE_REFUSED, &[("node", &node)])),
+        Event::Raft(raft::Event::LogCompacted { snapshot, .. }) => {
             headline(fill(text::COMPACTED, &[("node", &node), ("index", snapshot)]))
         }
-        Event::SnapshotTransferStarted { follower, index, .. } => {
+        Event::Raft(raft::Event::SnapshotTransferStarted { follower, index, .. }) => {
             headline(fill(text::TRANSFER_STARTED, &[("node", &node), ("follower", follower), ("index", index)]))
         }
-        Event::FeederChosen { node: fed, feeder: Some(feeder) } => {
+        Event::Raft(raft::Event::FeederChosen { node: fed, feeder: Some(feeder) }) => {
             detail(fill(text::FEEDER_CHOSEN, &[("node", fed), ("feeder", feeder)]))
         }
-        Event::FeederChosen { node: fed, feeder: None } => {
+        Event::Raft(raft::Event::FeederChosen { node: fed, feeder: None }) => {
             detail(fill(text::FEEDER_CHOSEN, &[("node", fed), ("feeder", &node)]))
         }
-        Event::ProjectionSent { edge, index, .. } => {
+        Event::Raft(raft::Event::ProjectionSent { edge, index, .. }) => {
             headline(fill(text::PROJECTION, &[("node", &node), ("edge", edge), ("index", index)]))
         }
-        Event::SnapshotTransferResumed { follower, offset, .. } => {
+        Event::Raft(raft::Event::SnapshotTransferResumed { follower, offset, .. }) => {
             detail(fill(text::TRANSFER_RESUMED, &[("node", &node), ("follower", follower), ("offset", offset)]))
         }
-        Event::SnapshotPartsDropped { index, .. } => {
+        Event::Raft(raft::Event::SnapshotPartsDropped { index, .. }) => {
             detail(fill(text::PARTS_DROPPED, &[("node", &node), ("index", index)]))
         }
-        Event::SnapshotRestored { index } => headline(fill(text::INSTALLED, &[("node", &node), ("index", index)])),
-        Event::CommitHeld { .. } => detail(fill(text::COMMIT_HELD, &[("node", &node)])),
-        Event::TransferBegan { to, .. } => headline(fill(text::TRANSFER_BEGAN, &[("node", &node), ("to", to)])),
-        Event::LeadershipPreferred { to, zone, .. } => {
+        Event::Raft(raft::Event::SnapshotRestored { index }) => {
+            headline(fill(text::INSTALLED, &[("node", &node), ("index", index)]))
+        }
+        Event::Raft(raft::Event::CommitHeld { .. }) => detail(fill(text::COMMIT_HELD, &[("node", &node)])),
+        Event::Raft(raft::Event::TransferBegan { to, .. }) => {
+            headline(fill(text::TRANSFER_BEGAN, &[("node", &node), ("to", to)]))
+        }
+        Event::Raft(raft::Event::LeadershipPreferred { to, zone, .. }) => {
             headline(fill(text::PREFERRED, &[("to", to), ("zone", &zone.saturating_add(1))]))
         }
-        Event::TimeoutNowTaken { from } => detail(fill(text::TIMEOUT_NOW_TAKEN, &[("node", &node), ("from", from)])),
-        Event::TransferAborted { to } => headline(fill(text::TRANSFER_ABORTED, &[("node", &node), ("to", to)])),
-        Event::TransferRefused { to, .. } => headline(fill(text::TRANSFER_REFUSED, &[("node", &node), ("to", to)])),
-        Event::ReadRoundConfirmed { reads: count, .. } => {
+        Event::Raft(raft::Event::TimeoutNowTaken { from }) => {
+            detail(fill(text::TIMEOUT_NOW_TAKEN, &[("node", &node), ("from", from)]))
+        }
+        Event::Raft(raft::Event::TransferAborted { to }) => {
+            headline(fill(text::TRANSFER_ABORTED, &[("node", &node), ("to", to)]))
+        }
+        Event::Raft(raft::Event::TransferRefused { to, .. }) => {
+            headline(fill(text::TRANSFER_REFUSED, &[("node", &node), ("to", to)]))
+        }
+        Event::Raft(raft::Event::ReadRoundConfirmed { reads: count, .. }) => {
             detail(fill(text::READ_CONFIRMED, &[("node", &node), ("reads", &reads(*count))]))
         }
-        Event::ReadByLease { .. } => detail(fill(text::READ_LEASE, &[("node", &node)])),
+        Event::Raft(raft::Event::ReadByLease { .. }) => detail(fill(text::READ_LEASE, &[("node", &node)])),
         Event::Pbft(event) => pbft::note(node, event),
         Event::Opening(event) => {
             let line = pbft::note(node, event)?;
@@ -229,31 +248,31 @@ fn note(node: NodeId, event: &Event) -> Option<Line> {
         Event::Hybrid(event) => hybrid::note(node, event),
         Event::Evidence(event) => evidence::note(node, event),
         Event::Epoch(event) => epoch::note(node, event),
-        Event::QuorumUnheard { .. }
-        | Event::ReadsForwarded { .. }
-        | Event::ReadsHeld { .. }
-        | Event::ReadRoundBegan { .. }
-        | Event::ReadServed { .. }
-        | Event::ReadsRefused { .. }
-        | Event::TimeoutNowSent { .. }
-        | Event::ProposalRefusedInTransfer { .. }
-        | Event::Recovered { .. }
-        | Event::ElectionTimerSet { .. }
-        | Event::TermAdopted { .. }
-        | Event::VoteCounted { .. }
-        | Event::AppendAccepted { .. }
-        | Event::NextIndexMoved { .. }
-        | Event::CommitAdvanced { .. }
-        | Event::MessageIgnored { .. }
-        | Event::SnapshotStarted { .. }
-        | Event::SnapshotTransferEnded { .. }
-        | Event::SnapshotAccepted { .. }
-        | Event::SnapshotNotNeeded { .. }
-        | Event::ProposalRefused { .. }
-        | Event::ProposalTooLarge { .. }
-        | Event::AnsweredEarly { .. }
-        | Event::TransferOver { .. }
-        | Event::WindowFull { .. } => None,
+        Event::Raft(raft::Event::QuorumUnheard { .. })
+        | Event::Raft(raft::Event::ReadsForwarded { .. })
+        | Event::Raft(raft::Event::ReadsHeld { .. })
+        | Event::Raft(raft::Event::ReadRoundBegan { .. })
+        | Event::Raft(raft::Event::ReadServed { .. })
+        | Event::Raft(raft::Event::ReadsRefused { .. })
+        | Event::Raft(raft::Event::TimeoutNowSent { .. })
+        | Event::Raft(raft::Event::ProposalRefusedInTransfer { .. })
+        | Event::Raft(raft::Event::Recovered { .. })
+        | Event::Raft(raft::Event::ElectionTimerSet { .. })
+        | Event::Raft(raft::Event::TermAdopted { .. })
+        | Event::Raft(raft::Event::VoteCounted { .. })
+        | Event::Raft(raft::Event::AppendAccepted { .. })
+        | Event::Raft(raft::Event::NextIndexMoved { .. })
+        | Event::Raft(raft::Event::CommitAdvanced { .. })
+        | Event::Raft(raft::Event::MessageIgnored { .. })
+        | Event::Raft(raft::Event::SnapshotStarted { .. })
+        | Event::Raft(raft::Event::SnapshotTransferEnded { .. })
+        | Event::Raft(raft::Event::SnapshotAccepted { .. })
+        | Event::Raft(raft::Event::SnapshotNotNeeded { .. })
+        | Event::Raft(raft::Event::ProposalRefused { .. })
+        | Event::Raft(raft::Event::ProposalTooLarge { .. })
+        | Event::Raft(raft::Event::AnsweredEarly { .. })
+        | Event::Raft(raft::Event::TransferOver { .. })
+        | Event::Raft(raft::Event::WindowFull { .. }) => None,
     }
 }
 
@@ -277,10 +296,10 @@ mod tests {
 
     #[test]
     fn an_election_is_read_aloud() {
-        let candidate = Body::Noted(Event::BecameCandidate { term: Term(2) });
+        let candidate = Body::Noted(Event::Raft(raft::Event::BecameCandidate { term: Term(2) }));
         assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Weight::Headline)));
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
-        let leader = Body::Noted(Event::BecameLeader { term: Term(2), votes });
+        let leader = Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(2), votes }));
         assert_eq!(spoken(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Weight::Headline)));
     }
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol};
-use quorumscope_core::record::{Body, DropReason};
+use quorumscope_core::protocol::{Applied, Effect, EffectsOf, Input, Outcome};
+use quorumscope_core::record::{Body, DropReason, Recordable};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Now, RecordId, RequestNumber, Ticket};
 use quorumscope_core::wire::{Answer, Envelope, Frame, encode_message};
@@ -22,7 +22,7 @@ use super::{Executor, Waiting};
 /// Messages that wait for a write. A protocol sends a few a peer and write; one too many is lost, which it survives.
 const MAX_WAITING: usize = 4_096;
 
-impl<P: Protocol> Executor<P> {
+impl<P: Recordable> Executor<P> {
     /// Gives the protocol one input and executes what follows, until nothing follows any more.
     pub(super) fn step(&mut self, now: Now, first: RecordId, input: Input<P::Message>) {
         let mut effects = std::mem::take(&mut self.effects);
@@ -51,7 +51,7 @@ impl<P: Protocol> Executor<P> {
     }
 
     /// Executes effects in order. Returns the input that reports an application.
-    fn execute(&mut self, first: RecordId, effects: &mut Effects<P::Message, P::Hard>) -> Option<Input<P::Message>> {
+    fn execute(&mut self, first: RecordId, effects: &mut EffectsOf<P>) -> Option<Input<P::Message>> {
         let mut reported: Option<(LogIndex, Vec<Applied>)> = None;
         for effect in effects.drain() {
             match effect {
@@ -88,7 +88,7 @@ impl<P: Protocol> Executor<P> {
                     self.answered.get_or_insert(answer);
                 }
                 Effect::Note(event) => {
-                    self.record(Some(first), Body::Noted(event));
+                    self.record(Some(first), Body::Noted(event.into()));
                 }
                 Effect::Read { request, index, how } => {
                     if self.applied < index {
@@ -204,7 +204,7 @@ impl<P: Protocol> Executor<P> {
     }
 
     pub(super) fn record_status(&mut self, first: RecordId) {
-        let status = self.protocol.status();
+        let status = self.protocol.node_status();
         if status != self.status {
             self.status = status.clone();
             self.record(Some(first), Body::Status(status));

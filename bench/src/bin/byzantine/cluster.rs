@@ -17,7 +17,7 @@ use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
 use quorumscope_core::entry::{Class, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Effect, Effects, Input, Mail, Outcome, Protocol};
+use quorumscope_core::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Mail, Outcome, Protocol};
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::quorum::one_honest;
@@ -179,7 +179,7 @@ impl Subject for Raft<AllOn> {
 
 struct Node<P: Subject> {
     replica: P,
-    effects: Effects<P::Message, P::Hard>,
+    effects: EffectsOf<P>,
     verified: Verified,
     /// What it has applied: a count and a hash in order.
     count: u64,
@@ -351,7 +351,7 @@ impl<P: Subject> Cluster<P> {
         }
     }
 
-    fn carry_out(&mut self, at: usize, effect: Effect<P::Message, P::Hard>) -> Option<Input<P::Message>> {
+    fn carry_out(&mut self, at: usize, effect: EffectOf<P>) -> Option<Input<P::Message>> {
         let node = &mut self.nodes[at];
         match effect {
             Effect::Apply { from, through } => Some(node.apply(from, through)),

@@ -14,7 +14,6 @@ use bytes::Bytes;
 
 use super::message::{Message, SignedCheckpoint};
 use super::{Committed, Effects, Event, HotStuff, Root};
-use crate::event::Event as AnyEvent;
 use crate::replica::{Checkpoint, Checkpoints, StableCheckpoint};
 use crate::rules::Rules;
 use crate::snapshot::{Base, Snapshot, SnapshotMeta};
@@ -186,7 +185,7 @@ impl<R: Rules> HotStuff<R> {
         self.snapshots.words.forget_through(sequence);
         out.note(|| {
             let signers = proof.certificate.voters().collect();
-            AnyEvent::HotStuff(Event::CheckpointStable { index: at.index, signers })
+            Event::CheckpointStable { index: at.index, signers }.into()
         });
         let base = Base { index: at.index, term: self.term_of(at.view) };
         let known = self.log.last_index();

@@ -15,7 +15,6 @@ use std::sync::Arc;
 use super::message::QuorumCertificate;
 use super::{Block, Committed, Effects, Event, HotStuff, Root};
 use crate::crypto::Hash256;
-use crate::event::Event as AnyEvent;
 use crate::protocol::{Applied, Outcome};
 use crate::replica::Reply;
 use crate::rules::{Rule, Rules};
@@ -38,7 +37,7 @@ impl<R: Rules> HotStuff<R> {
         if self.commits(views) {
             self.commit(&first, out);
         } else {
-            out.note(|| AnyEvent::HotStuff(Event::CommitHeld { views }));
+            out.note(|| Event::CommitHeld { views }.into());
         }
     }
 
@@ -117,7 +116,7 @@ impl<R: Rules> HotStuff<R> {
         self.persist.changed();
         out.note(|| {
             let (view, block, index) = (last.view(), last.hash(), self.committed.index);
-            AnyEvent::HotStuff(Event::Committed { view, block, blocks, index })
+            Event::Committed { view, block, blocks, index }.into()
         });
         self.prune(known, &chain);
     }

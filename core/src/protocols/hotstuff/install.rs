@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use super::message::Message;
 use super::{BlockTree, Committed, Effects, Event, HotStuff, IgnoreReason, Root};
-use crate::event::Event as AnyEvent;
 use crate::log::Log;
 use crate::replica::transfer::Arrival;
 use crate::replica::{Chunk, FetchChunk, StableCheckpoint, Transfer};
@@ -48,7 +47,7 @@ impl<R: Rules> HotStuff<R> {
         let (index, bytes) = (proof.checkpoint.index, proof.checkpoint.bytes);
         let limit = self.config.settings.max_snapshot_bytes;
         let Some(transfer) = Transfer::new(proof, self.members.clone(), from, limit) else { return };
-        out.note(|| AnyEvent::HotStuff(Event::TransferBegan { index, from, bytes }));
+        out.note(|| Event::TransferBegan { index, from, bytes }.into());
         self.sync.incoming = Some(Incoming { transfer, deadline: now.mono });
         self.ask_for_chunk(now, out);
     }
@@ -99,7 +98,7 @@ impl<R: Rules> HotStuff<R> {
             Arrival::Ignored => Self::ignore(from, IgnoreReason::NotAsked, out),
             Arrival::More(_) => self.ask_for_chunk(now, out),
             Arrival::Forged { by } => {
-                out.note(|| AnyEvent::HotStuff(Event::TransferSpoilt { by }));
+                out.note(|| Event::TransferSpoilt { by }.into());
                 incoming.deadline = now.mono;
                 self.retry_transfer(now, out);
             }
@@ -137,7 +136,7 @@ impl<R: Rules> HotStuff<R> {
         self.snapshots.installed(Arc::clone(proof), snapshot);
         self.sync.installing = Some((ticket, index));
         self.progress_made();
-        out.note(|| AnyEvent::HotStuff(Event::StateInstalled { index }));
+        out.note(|| Event::StateInstalled { index }.into());
         self.commit_certified(out);
     }
 

@@ -44,6 +44,7 @@ mod message;
 mod pacemaker;
 mod persist;
 mod proposals;
+pub(crate) mod rules;
 mod safety;
 mod status;
 mod sync;
@@ -76,21 +77,19 @@ use persist::Persist;
 use sync::Sync;
 
 use crate::crypto::{Claim, Hash256, Signer};
-use crate::event::Event as AnyEvent;
 use crate::few;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadHow};
 use crate::quorum::Byzantine;
-use crate::record::NodeStatus;
 use crate::replica::evidence::Accuser;
-use crate::replica::{Bundle, Pool};
+use crate::replica::{Bundle, Note, Pool};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::Base;
 use crate::storage::{DiskImage, Format};
 use crate::types::{LogIndex, Mono, NodeId, Now, Term, Ticket, Wall};
 
-type Effects = protocol::Effects<Message, HardState>;
+type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
 /// One HotStuff replica.
 #[derive(Clone, Debug)]
@@ -152,6 +151,8 @@ enum Own {
 impl<R: Rules> Protocol for HotStuff<R> {
     type Message = Message;
     type Hard = HardState;
+    type Event = Note<Event>;
+    type Detail = Replica;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
@@ -246,7 +247,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::TakeSnapshot | Input::Projected { .. } => {}
             Input::ExpiryAt(at) => self.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
-            Input::Forged { from } => out.note(|| AnyEvent::HotStuff(Event::Forged { from })),
+            Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only what clients have signed is ordered.
             Input::Propose(proposals) => {
                 for proposal in proposals {
@@ -280,7 +281,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         own.into_iter().chain([self.accuser.deadline()]).flatten().min()
     }
 
-    fn status(&self) -> NodeStatus {
+    fn status(&self) -> protocol::Status<Replica> {
         self.node_status()
     }
 
@@ -364,7 +365,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn ignore(from: NodeId, reason: IgnoreReason, out: &mut Effects) {
-        out.note(|| AnyEvent::HotStuff(Event::Ignored { from, reason }));
+        out.note(|| Event::Ignored { from, reason }.into());
     }
 
     /// What every step ends with: what is durable counts, a leader proposes, timers run while something is wanted,
@@ -392,5 +393,11 @@ impl<R: Rules> HotStuff<R> {
                 return;
             }
         }
+    }
+}
+
+impl From<Event> for Note<Event> {
+    fn from(event: Event) -> Self {
+        Self::Own(event)
     }
 }

@@ -28,8 +28,7 @@ use litemap::LiteMap;
 use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use super::{Effects, Event, HotStuff, IgnoreReason, Own, ViewReason};
 use crate::crypto::Signature;
-use crate::event::Event as AnyEvent;
-use crate::record::{Timer, TimerKind};
+use crate::protocol::{Timer, TimerKind};
 use crate::replica::Certificate;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Span, Term};
@@ -130,7 +129,7 @@ impl<R: Rules> HotStuff<R> {
         if first {
             let waited = self.view_timeout();
             let others = self.quorum.distinct(self.pacemaker.voters(view));
-            out.note(|| AnyEvent::HotStuff(Event::TimedOut { view, waited, others }));
+            out.note(|| Event::TimedOut { view, waited, others }.into());
         } else {
             self.pacemaker.repeats = self.pacemaker.repeats.saturating_add(1);
         }
@@ -229,11 +228,11 @@ impl<R: Rules> HotStuff<R> {
         }
         let have = self.quorum.distinct(self.pacemaker.voters(view));
         let needed = self.quorum.needed();
-        out.note(|| AnyEvent::HotStuff(Event::TimeoutCounted { view, voter, have, needed }));
+        out.note(|| Event::TimeoutCounted { view, voter, have, needed }.into());
         if have >= needed {
             let proof = Arc::new(self.form_timeout_certificate(view, needed));
             let highest = proof.highest();
-            out.note(|| AnyEvent::HotStuff(Event::TimeoutCertificateFormed { view, highest }));
+            out.note(|| Event::TimeoutCertificateFormed { view, highest }.into());
             self.learn_timeout_certificate(now, &proof, out);
         } else if have >= self.quorum.one_honest() && !self.pacemaker.has_given_up(view) {
             self.give_up(now, out);
@@ -270,7 +269,7 @@ impl<R: Rules> HotStuff<R> {
         self.pacemaker.timer = None;
         self.tend_timer(now);
         if let Some(leader) = self.leader(view) {
-            out.note(|| AnyEvent::HotStuff(Event::ViewEntered { view, leader, reason }));
+            out.note(|| Event::ViewEntered { view, leader, reason }.into());
         }
     }
 }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use super::message::{self, Message, Proposal};
 use super::safety::Guards;
 use super::{Block, Effects, Event, HotStuff, IgnoreReason, VoteRefusal};
-use crate::event::Event as AnyEvent;
 use crate::replica::Batch;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Term, Wall};
@@ -58,7 +57,7 @@ impl<R: Rules> HotStuff<R> {
         let signature = signer.sign(&statement);
         out.note(|| {
             let (block, justify, requests) = (block.hash(), self.high.view, block.requests());
-            AnyEvent::HotStuff(Event::Proposed { view, block, justify, requests })
+            Event::Proposed { view, block, justify, requests }.into()
         });
         self.promises.proposed = view;
         self.keep(&block);
@@ -159,9 +158,7 @@ impl<R: Rules> HotStuff<R> {
         };
         match refusal {
             None => self.vote(block, out),
-            Some(reason) => {
-                out.note(|| AnyEvent::HotStuff(Event::VoteRefused { view: block.view(), block: block.hash(), reason }))
-            }
+            Some(reason) => out.note(|| Event::VoteRefused { view: block.view(), block: block.hash(), reason }.into()),
         }
     }
 

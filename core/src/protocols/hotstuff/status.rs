@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Block, BlockId, HotStuff};
 use crate::crypto::Hash256;
 use crate::few;
-use crate::record::{Detail, NodeStatus, Role};
+use crate::protocol::{Role, Status};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::Term;
@@ -65,8 +65,8 @@ impl<R: Rules> HotStuff<R> {
         self.term_of(self.view)
     }
 
-    pub(super) fn node_status(&self) -> NodeStatus {
-        NodeStatus {
+    pub(super) fn node_status(&self) -> Status<Replica> {
+        Status {
             role: self.role(),
             term: self.term(),
             voted_for: None,
@@ -77,7 +77,7 @@ impl<R: Rules> HotStuff<R> {
             timer: self.pacemaker.timer,
             votes: self.voters_in(self.view).map(|voter| (voter, true)).collect(),
             progress: Vec::new(),
-            detail: Some(Box::new(Detail::HotStuff(self.replica_status()))),
+            detail: Some(Box::new(self.replica_status())),
         }
     }
 

@@ -16,7 +16,6 @@ use super::install::Incoming;
 use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};
 use crate::crypto::Hash256;
-use crate::event::Event as AnyEvent;
 use crate::rules::Rules;
 use crate::types::{LogIndex, Mono, NodeId, Now, Ticket};
 
@@ -109,7 +108,7 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         let (block, view) = (certificate.block, certificate.view);
-        out.note(|| AnyEvent::HotStuff(Event::FetchBegan { block, view, from: peer }));
+        out.note(|| Event::FetchBegan { block, view, from: peer }.into());
         self.sync.fetching = Some(Fetching {
             target: Arc::clone(certificate),
             chain: Vec::new(),
@@ -228,7 +227,7 @@ impl<R: Rules> HotStuff<R> {
     fn connect(&mut self, now: Now, out: &mut Effects) {
         let Some(Fetching { target, chain, asked, .. }) = self.sync.fetching.take() else { return };
         let (blocks, view) = (chain.len() as u64, target.view);
-        out.note(|| AnyEvent::HotStuff(Event::Fetched { blocks, view }));
+        out.note(|| Event::Fetched { blocks, view }.into());
         for block in chain.iter().rev() {
             self.learn_certificate(now, block.justify(), None, out);
             self.keep(block);

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use super::message::{self, Message, QuorumCertificate, Vote};
 use super::{Block, BlockId, Effects, Event, HotStuff, IgnoreReason, Own, ViewReason};
 use crate::crypto::Hash256;
-use crate::event::Event as AnyEvent;
 use crate::replica::Certificate;
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
@@ -26,7 +25,7 @@ impl<R: Rules> HotStuff<R> {
         let ticket = self.persist.changed();
         out.note(|| {
             let (justify, lock) = (block.justify().view, self.promises.lock.view);
-            AnyEvent::HotStuff(Event::Voted { view, block: hash, justify, lock })
+            Event::Voted { view, block: hash, justify, lock }.into()
         });
         let Some(vote) = self.signed_vote() else { return };
         let Some(leader) = self.leader(view) else { return };
@@ -69,7 +68,7 @@ impl<R: Rules> HotStuff<R> {
         let (view, block) = (vote.view, vote.block);
         let have = self.quorum.distinct(self.voters_for(view, block));
         let needed = self.quorum.needed();
-        out.note(|| AnyEvent::HotStuff(Event::VoteCounted { view, block, voter, have, needed, in_timeout }));
+        out.note(|| Event::VoteCounted { view, block, voter, have, needed, in_timeout }.into());
         if have < needed {
             return;
         }
@@ -78,7 +77,7 @@ impl<R: Rules> HotStuff<R> {
         let formed = Arc::new(QuorumCertificate { view, block, certificate });
         out.note(|| {
             let voters = formed.certificate.voters().collect();
-            AnyEvent::HotStuff(Event::CertificateFormed { view, block, voters })
+            Event::CertificateFormed { view, block, voters }.into()
         });
         self.learn_certificate(now, &formed, Some(voter), out);
         if self.leads(view)
@@ -130,10 +129,10 @@ impl<R: Rules> HotStuff<R> {
         };
         self.high = Arc::clone(certificate);
         self.persist.changed();
-        out.note(|| AnyEvent::HotStuff(Event::HighCertificate { view, block: hash }));
+        out.note(|| Event::HighCertificate { view, block: hash }.into());
         if self.promises.lock_parent_of(&block) {
             let BlockId { view, block } = self.promises.lock;
-            out.note(|| AnyEvent::HotStuff(Event::Locked { view, block }));
+            out.note(|| Event::Locked { view, block }.into());
         }
         self.commit_by(&block, out);
         self.enter_view(now, view.next(), ViewReason::Certificate, out);
@@ -172,7 +171,7 @@ impl<R: Rules> HotStuff<R> {
         self.name_root();
         self.high = Arc::clone(certificate);
         self.persist.changed();
-        out.note(|| AnyEvent::HotStuff(Event::HighCertificate { view, block }));
+        out.note(|| Event::HighCertificate { view, block }.into());
         self.enter_view(now, view.next(), ViewReason::Certificate, out);
         true
     }

@@ -3,11 +3,10 @@
 //! As every protocol does: what `Hybrid` has under the same names, and no
 //! chance.
 
-use super::{Config, HardState, Hybrid, Message};
+use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, Replica};
 use crate::crypto::Claim;
-use crate::protocol::{Effects, Input, Protocol};
-use crate::record::NodeStatus;
-use crate::replica::Bundle;
+use crate::protocol::{self, Input, Protocol};
+use crate::replica::{Bundle, Note};
 use crate::rules::Rules;
 use crate::storage::DiskImage;
 use crate::types::{Mono, NodeId, Now};
@@ -15,13 +14,15 @@ use crate::types::{Mono, NodeId, Now};
 impl<R: Rules> Protocol for Hybrid<R> {
     type Message = Message;
     type Hard = HardState;
+    type Event = Note<PartEvent>;
+    type Detail = Replica;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         Self::recover(config, node, image, now)
     }
 
-    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState>) {
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         self.step(now, input, out);
     }
 
@@ -29,7 +30,7 @@ impl<R: Rules> Protocol for Hybrid<R> {
         self.next_deadline()
     }
 
-    fn status(&self) -> NodeStatus {
+    fn status(&self) -> protocol::Status<Replica> {
         self.node_status()
     }
 

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::message::Phase;
 use super::threat::Level;
-use super::{Effects, Hybrid};
+use super::{Effects, Hybrid, rounds};
+use crate::protocols::pbft;
+use crate::replica::Note;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Now, Sequence, Term};
 
@@ -245,8 +247,21 @@ impl<R: Rules> Hybrid<R> {
     }
 }
 
-impl From<Event> for crate::event::Event {
+/// An event of the hybrid, or of a protocol that runs inside it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PartEvent {
+    /// An event about the switch between phases.
+    Switch(Event),
+    /// An event of the two rounds.
+    Rounds(rounds::Event),
+    /// An event of the PBFT instance that decides how to switch.
+    Opening(pbft::Event),
+    /// An event of PBFT.
+    Bft(pbft::Event),
+}
+
+impl From<Event> for Note<PartEvent> {
     fn from(event: Event) -> Self {
-        Self::Hybrid(event)
+        Self::Own(PartEvent::Switch(event))
     }
 }

@@ -34,6 +34,7 @@ mod message;
 mod receive;
 mod relay;
 pub mod rounds;
+pub(crate) mod rules;
 mod status;
 mod switch;
 #[cfg(test)]
@@ -46,7 +47,7 @@ mod verify;
 use std::sync::Arc;
 
 pub use config::{Config, Settings};
-pub use event::{Event, StopReason, Until};
+pub use event::{Event, PartEvent, StopReason, Until};
 pub use hard::HardState;
 pub use leave::root;
 pub use message::{Message, Phase, alarm};
@@ -58,9 +59,9 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol as _};
 use crate::protocols::pbft::{self, Pbft};
 use crate::quorum::Byzantine;
-use crate::replica::Bundle;
 use crate::replica::epoch::change;
 use crate::replica::evidence::Accuser;
+use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::{Base, Snapshot};
 use crate::storage::{DiskImage, Format};
@@ -71,7 +72,7 @@ use relay::{Part, Tickets};
 use rounds::{Pace, Rounds, Sealed};
 use threat::Monitor;
 
-type Effects = protocol::Effects<Message, HardState>;
+type Effects = protocol::Effects<Message, HardState, Note<PartEvent>>;
 
 /// One replica of the hybrid.
 #[derive(Clone, Debug)]
@@ -287,9 +288,9 @@ impl<R: Rules> Hybrid<R> {
         self.relay_rounds(inner, out);
     }
 
-    fn relay_rounds(&mut self, inner: protocol::Effects<rounds::Message, rounds::HardState>, out: &mut Effects) {
+    fn relay_rounds(&mut self, inner: rounds::Effects, out: &mut Effects) {
         let store = |hard: &mut HardState, inner| hard.rounds = Some(Box::new(inner));
-        self.relay(Part::Rounds, inner, self.bft.is_none(), Message::Rounds, store, out);
+        self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), store, out);
     }
 
     /// When it wants to be woken: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).

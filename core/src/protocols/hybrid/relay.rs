@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 
 use super::hard::HardState;
 use super::message::Message;
-use super::{Effects, Hybrid};
-use crate::event::Event;
+use super::{Effects, Hybrid, PartEvent};
 use crate::protocol::{self, Effect};
+use crate::replica::Note;
 use crate::rules::Rules;
 use crate::storage::Write;
 use crate::types::{Incarnation, Ticket};
@@ -82,12 +82,12 @@ impl Tickets {
 
 impl<R: Rules> Hybrid<R> {
     /// Passes on what a part asks for. `applies`: whether the state machine and the clients are its own.
-    pub(super) fn relay<M, H>(
+    pub(super) fn relay<M, H, E>(
         &mut self,
         part: Part,
-        mut inner: protocol::Effects<M, H>,
+        mut inner: protocol::Effects<M, H, Note<E>>,
         applies: bool,
-        wrap: impl Fn(M) -> Message,
+        (wrap, wrap_event): (fn(M) -> Message, fn(E) -> PartEvent),
         store: impl Fn(&mut HardState, H),
         out: &mut Effects,
     ) {
@@ -126,8 +126,9 @@ impl<R: Rules> Hybrid<R> {
                 Effect::Read { request, index, how } if applies => out.read(request, index, how),
                 Effect::AnswerOperator(answer) => out.answer_operator(answer),
                 Effect::Broken(fact) => drop(out.check(false, fact)),
-                Effect::Note(Event::Pbft(event)) if part == Part::Opening => out.note(|| Event::Opening(event)),
-                Effect::Note(event) => out.note(|| event),
+                Effect::Note(Note::Own(event)) => out.note(|| Note::Own(wrap_event(event))),
+                Effect::Note(Note::Evidence(event)) => out.note(|| event.into()),
+                Effect::Note(Note::Epoch(event)) => out.note(|| event.into()),
                 Effect::Apply { .. }
                 | Effect::Snapshot { .. }
                 | Effect::Restore { .. }

@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::message::Phase;
 use super::threat::Level;
 use super::{Hybrid, rounds};
-use crate::protocol::Protocol as _;
+use crate::protocol::{Protocol as _, Role, Status};
 use crate::protocols::pbft;
-use crate::record::{Detail, NodeStatus, Role};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Term};
@@ -62,12 +61,11 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> NodeStatus {
-        let detail = Some(Box::new(Detail::Hybrid(self.replica())));
+    pub(super) fn node_status(&self) -> Status<Replica> {
         if let Some(bft) = &self.bft {
-            return NodeStatus { term: self.term(), detail, ..bft.status() };
+            return Status { term: self.term(), ..bft.status().map(|_| self.replica()) };
         }
-        NodeStatus {
+        Status {
             role: self.role(),
             term: self.term(),
             leader: self.rounds.led_by(),
@@ -75,8 +73,8 @@ impl<R: Rules> Hybrid<R> {
             applied: self.rounds.applied(),
             durable: self.rounds.durable(),
             timer: self.rounds.timer(),
-            detail,
-            ..NodeStatus::default()
+            detail: Some(Box::new(self.replica())),
+            ..Status::default()
         }
     }
 

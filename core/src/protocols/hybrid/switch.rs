@@ -20,7 +20,7 @@ use super::message::{Message, Phase, alarm};
 use super::relay::Part;
 use super::rounds::Stable;
 use super::threat::Level;
-use super::{Effects, Hybrid};
+use super::{Effects, Hybrid, PartEvent};
 use crate::crypto::Signature;
 use crate::entry::{Class, Proposal, Tags};
 use crate::protocol::{Input, Protocol as _};
@@ -346,7 +346,7 @@ impl<R: Rules> Hybrid<R> {
         let mut inner = out.alike();
         opening.step(now, input, &mut inner);
         let store = |hard: &mut super::HardState, inner| hard.opening = Some(Box::new(inner));
-        self.relay(Part::Opening, inner, false, Message::Opening, store, out);
+        self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), store, out);
     }
 
     pub(super) fn step_bft(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
@@ -355,6 +355,6 @@ impl<R: Rules> Hybrid<R> {
         bft.step(now, input, &mut inner);
         self.held = self.held && bft.executed() == Sequence(0);
         let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));
-        self.relay(Part::Bft, inner, true, Message::Bft, store, out);
+        self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), store, out);
     }
 }

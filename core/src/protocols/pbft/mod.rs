@@ -43,6 +43,7 @@ mod normal_case;
 mod persist;
 mod recall;
 mod receive;
+pub(crate) mod rules;
 mod slots;
 mod state_transfer;
 mod status;
@@ -74,9 +75,8 @@ use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol};
 use crate::quorum::Byzantine;
-use crate::record::NodeStatus;
 use crate::replica::evidence::Accuser;
-use crate::replica::{Bundle, Checkpoints, Pool, StableCheckpoint, Transfer};
+use crate::replica::{Bundle, Checkpoints, Note, Pool, StableCheckpoint, Transfer};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket, Wall};
@@ -90,7 +90,7 @@ use state_transfer::Installing;
 use timers::Timers;
 use view_change::ViewChanges;
 
-type Effects = protocol::Effects<Message, HardState>;
+type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
 /// One PBFT replica.
 #[derive(Clone, Debug)]
@@ -149,6 +149,8 @@ pub struct Pbft<R: Rules = AllOn> {
 impl<R: Rules> Protocol for Pbft<R> {
     type Message = Message;
     type Hard = HardState;
+    type Event = Note<Event>;
+    type Detail = Replica;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
@@ -243,7 +245,7 @@ impl<R: Rules> Protocol for Pbft<R> {
         self.signer.is_some().then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), Mono::min))
     }
 
-    fn status(&self) -> NodeStatus {
+    fn status(&self) -> protocol::Status<Replica> {
         self.node_status()
     }
 
@@ -401,8 +403,8 @@ impl<R: Rules> Pbft<R> {
     }
 }
 
-impl From<Event> for crate::event::Event {
+impl From<Event> for Note<Event> {
     fn from(event: Event) -> Self {
-        Self::Pbft(event)
+        Self::Own(event)
     }
 }

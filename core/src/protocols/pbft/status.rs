@@ -1,14 +1,14 @@
 //! What may an observer know of a replica?
 //!
 //! A projection, without influence. [`Replica`] goes with
-//! [`NodeStatus`](crate::record::NodeStatus) and shows what lanes need: who has
+//! [`Status`](crate::protocol::Status) and shows what lanes need: who has
 //! said what of each sequence number.
 
 use serde::{Deserialize, Serialize};
 
 use super::Pbft;
 use crate::crypto::Hash256;
-use crate::record::{Detail, NodeStatus, Role, Timer, TimerKind};
+use crate::protocol::{Role, Status, Timer, TimerKind};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Sequence, Term};
@@ -91,13 +91,13 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> NodeStatus {
+    pub(super) fn node_status(&self) -> Status<Replica> {
         let timer = self.timers.request.map(|running| Timer {
             kind: TimerKind::Request,
             armed: running.armed,
             deadline: running.deadline,
         });
-        NodeStatus {
+        Status {
             role: self.role(),
             term: self.term(),
             leader: self.primary().filter(|_| !self.changing),
@@ -105,8 +105,8 @@ impl<R: Rules> Pbft<R> {
             applied: self.applying.applied,
             durable: self.persist.durable(),
             timer,
-            detail: Some(Box::new(Detail::Pbft(self.replica()))),
-            ..NodeStatus::default()
+            detail: Some(Box::new(self.replica())),
+            ..Status::default()
         }
     }
 

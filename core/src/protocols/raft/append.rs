@@ -9,10 +9,9 @@ use std::sync::Arc;
 
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
 use super::role::{Heard, Role};
-use super::{Effects, Raft};
+use super::{CommitReason, Effects, Event, FollowerReason, IgnoreReason, Raft, TimerReason};
 use crate::edge::LeftOut;
 use crate::entry::{Entries, Entry, EntryKind};
-use crate::event::{CommitReason, Event, FollowerReason, IgnoreReason, TimerReason};
 use crate::membership::Membership;
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};

@@ -27,8 +27,7 @@
 use core::cmp::Reverse;
 
 use super::role::Role;
-use super::{Effects, Raft};
-use crate::event::{Event, FollowerReason, TimerReason};
+use super::{Effects, Event, FollowerReason, Raft, TimerReason};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Span};

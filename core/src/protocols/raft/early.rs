@@ -12,9 +12,8 @@
 //! A batch without relaxed commands pays nothing for them. Read `replication` first.
 
 use super::role::{Role, Waiting};
-use super::{Effects, Raft};
+use super::{Effects, Event, Raft};
 use crate::entry::Class;
-use crate::event::Event;
 use crate::protocol::Outcome;
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};

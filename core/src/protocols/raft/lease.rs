@@ -24,8 +24,7 @@ use smallvec::SmallVec;
 
 use super::message::RequestVote;
 use super::role::Role;
-use super::{Effects, Raft};
-use crate::event::{Event, FollowerReason, Refusal};
+use super::{Effects, Event, FollowerReason, Raft, Refusal};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId, Now, Span};

@@ -34,6 +34,7 @@ mod disk;
 mod early;
 mod edges;
 mod election;
+mod event;
 mod feeders;
 mod follow_up;
 mod lease;
@@ -48,8 +49,10 @@ mod profile;
 mod progress;
 mod propose;
 mod reads;
+mod reason;
 mod replication;
 mod role;
+pub(crate) mod rules;
 mod snapshot;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -58,26 +61,27 @@ mod tests;
 mod tick;
 mod transfer;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 pub use config::{Config, ConfigError, Snapshots};
+pub use event::Event;
 pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, FeedEdge, HardState, InstallOutcome, InstallSnapshot,
     InstallSnapshotReply, Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply,
     TimeoutNow,
 };
 pub use profile::Profile;
+pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason};
 pub use tick::MAX_LOG_TIME_JUMP;
 
 pub use crate::log::Log;
 pub use crate::rules::{AllOn, Rule, RuleKind, Rules, Switches};
 
 use crate::entry::Proposal;
-use crate::event::{Event, FollowerReason, IgnoreReason, SnapshotReason, TimerReason};
 use crate::membership::Membership;
-use crate::protocol::{self, Input, Protocol};
+use crate::protocol::{self, Input, Protocol, Timer, TimerKind};
 use crate::quorum::{Majority, QuorumSystem};
-use crate::record::{NodeStatus, Timer, TimerKind};
 use crate::rng::Rng;
 use crate::snapshot::Base;
 use crate::storage::{DiskImage, Format};
@@ -89,7 +93,7 @@ use persist::Persist;
 use reads::Reads;
 use role::Role;
 
-type Effects = protocol::Effects<Message, HardState>;
+type Effects = protocol::Effects<Message, HardState, Event>;
 
 /// One Raft node.
 #[derive(Clone, Debug)]
@@ -128,6 +132,8 @@ pub struct Raft<R: Rules = AllOn, Q: QuorumSystem = Majority> {
 impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
     type Message = Message;
     type Hard = HardState;
+    type Event = Event;
+    type Detail = Infallible;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
@@ -224,9 +230,9 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.disk_did_not_wait(time);
     }
 
-    fn status(&self) -> NodeStatus {
-        NodeStatus {
-            role: if self.store_lost { crate::record::Role::Learner } else { self.role() },
+    fn status(&self) -> protocol::Status<Infallible> {
+        protocol::Status {
+            role: if self.store_lost { protocol::Role::Learner } else { self.role() },
             term: self.hard.current_term,
             voted_for: self.hard.voted_for,
             leader: self.leader(),
@@ -273,15 +279,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// What it does.
     #[must_use]
-    pub fn role(&self) -> crate::record::Role {
+    pub fn role(&self) -> protocol::Role {
         match self.role {
-            Role::Follower { .. } if !self.votes && self.membership().is_observer(self.id) => {
-                crate::record::Role::Observer
-            }
-            Role::Follower { .. } if !self.votes && self.membership().edge(self.id).is_some() => {
-                crate::record::Role::Edge
-            }
-            Role::Follower { .. } if !self.votes => crate::record::Role::Learner,
+            Role::Follower { .. } if !self.votes && self.membership().is_observer(self.id) => protocol::Role::Observer,
+            Role::Follower { .. } if !self.votes && self.membership().edge(self.id).is_some() => protocol::Role::Edge,
+            Role::Follower { .. } if !self.votes => protocol::Role::Learner,
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_) => {
                 self.role.kind()
             }

@@ -4,9 +4,8 @@
 //! client's command (Raft paper §5.3); a transfer of leadership ends with a leader,
 //! who need not be the one that was wanted. The node that was asked says so.
 
-use super::{Effects, Raft};
-use crate::event::{ChangeFate, Event};
-use crate::protocol::OperatorAnswer;
+use super::{Effects, Event, Raft};
+use crate::protocol::{ChangeFate, OperatorAnswer};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Term};

@@ -17,8 +17,7 @@
 //! `transfer` first.
 
 use super::role::Role;
-use super::{Effects, Raft};
-use crate::event::Event;
+use super::{Effects, Event, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Span};

@@ -8,9 +8,8 @@
 use std::sync::Arc;
 
 use super::role::{Role, Waiting};
-use super::{Effects, Raft};
+use super::{Effects, Event, Limit, Raft};
 use crate::entry::{Class, Entries, Entry, EntryKind, Proposal};
-use crate::event::{Event, Limit};
 use crate::protocol::Outcome;
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;

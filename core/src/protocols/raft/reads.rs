@@ -21,8 +21,7 @@ use std::collections::VecDeque;
 
 use super::message::{Message, ReadIndex, ReadIndexReply, ReadToken};
 use super::role::Role;
-use super::{Effects, Raft};
-use crate::event::{Event, IgnoreReason};
+use super::{Effects, Event, IgnoreReason, Raft};
 use crate::protocol::{Outcome, ReadHow, ReadRequest};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};

@@ -10,12 +10,11 @@ use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome};
 use super::observers::Feed;
 use super::progress::{Mode, Progress};
 use super::role::Role;
-use super::{Effects, Raft};
+use super::{CommitReason, Effects, Event, IgnoreReason, Limit, Raft};
 use crate::entry::Entries;
-use crate::event::{CommitReason, Event, IgnoreReason, Limit};
 use crate::log::Log;
+use crate::protocol::{self, TimerKind};
 use crate::quorum::QuorumSystem;
-use crate::record::{self, TimerKind};
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId, Now, Term};
 
@@ -260,16 +259,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    pub(super) fn progress_status(&self) -> Vec<record::Progress> {
+    pub(super) fn progress_status(&self) -> Vec<protocol::Progress> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
-        let seen = |progress: &Progress| record::Progress {
+        let seen = |progress: &Progress| protocol::Progress {
             node: progress.node,
             next: progress.next,
             matched: progress.matched,
             probing: matches!(progress.mode, Mode::Probe { .. }),
             snapshot: match &progress.mode {
                 Mode::Probe { .. } | Mode::Replicate => None,
-                Mode::Snapshot(sending) => Some(record::Transfer {
+                Mode::Snapshot(sending) => Some(protocol::Transfer {
                     index: sending.snapshot.meta.index,
                     offset: sending.offset,
                     total: sending.snapshot.data.len() as u64,

@@ -13,7 +13,7 @@ use super::observers::Observers;
 use super::progress::Progress;
 use super::reads::LeaderReads;
 use super::transfer::Transfer;
-use crate::record;
+use crate::protocol;
 use crate::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Ticket};
 
 /// Follower, (pre-)candidate or leader (Raft paper §5.1; thesis §9.6).
@@ -97,12 +97,12 @@ impl Votes {
 }
 
 impl Role {
-    pub(super) fn kind(&self) -> record::Role {
+    pub(super) fn kind(&self) -> protocol::Role {
         match self {
-            Self::Follower { .. } => record::Role::Follower,
-            Self::PreCandidate { .. } => record::Role::PreCandidate,
-            Self::Candidate { .. } => record::Role::Candidate,
-            Self::Leader(_) => record::Role::Leader,
+            Self::Follower { .. } => protocol::Role::Follower,
+            Self::PreCandidate { .. } => protocol::Role::PreCandidate,
+            Self::Candidate { .. } => protocol::Role::Candidate,
+            Self::Leader(_) => protocol::Role::Leader,
         }
     }
 

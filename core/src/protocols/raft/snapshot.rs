@@ -25,14 +25,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::config;
 use super::edges::Projecting;
 use super::members::Members;
 use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
 use super::progress::{Mode, Sending};
 use super::role::Role;
+use super::{CommitReason, Event, IgnoreReason, SnapshotReason, config};
 use super::{Effects, Raft};
-use crate::event::{CommitReason, Event, IgnoreReason, SnapshotReason};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta};

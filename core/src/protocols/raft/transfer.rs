@@ -15,10 +15,9 @@
 
 use super::message::{Message, TimeoutNow};
 use super::role::{Heard, Role};
-use super::{Effects, Raft};
+use super::{Effects, Event, IgnoreReason, Raft};
 use crate::entry::Proposal;
-use crate::event::{Event, IgnoreReason, TransferRefusal};
-use crate::protocol::{OperatorAnswer, Outcome};
+use crate::protocol::{OperatorAnswer, Outcome, TransferRefusal};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId, Now};

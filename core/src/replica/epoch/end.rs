@@ -15,7 +15,7 @@ use std::sync::Arc;
 use super::late::Telling;
 use super::message::Message;
 use super::{Epochs, Event, HardState, Instance, Kept as _, Link, Word, change, format_of};
-use crate::protocol::{Effects, Input};
+use crate::protocol::{EffectsOf, Input};
 use crate::quorum::Byzantine;
 use crate::replica::{Certificate, Checkpoint};
 use crate::rules::Rule;
@@ -25,7 +25,7 @@ use crate::types::{NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
     /// Does what the end of this epoch asks for, where it has ended, here or for others.
-    pub(super) fn look_for_end(&mut self, now: Now, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn look_for_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.instance.ended().is_some() && self.next.is_none() {
             self.say_word(now, out);
             self.count_words(now);
@@ -36,7 +36,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// The epoch has ended here, with this state.
-    fn say_word(&mut self, now: Now, out: &mut Effects<P::Message, P::Hard>) {
+    fn say_word(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
         if self.words.get(place).is_none_or(Option::is_some) {
             return;
@@ -51,7 +51,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Tells the other voters.
-    pub(super) fn say_word_again(&self, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn say_word_again(&self, out: &mut EffectsOf<P>) {
         let Some(word) = self.place_of(self.id).and_then(|place| *self.words.get(place)?) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
             out.send(*to, P::about_epochs(Message::Word(Box::new(word))), None);
@@ -59,7 +59,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// A voter's word: its first one counts, so nobody displaces another's.
-    pub(super) fn on_word(&mut self, now: Now, from: NodeId, word: Word, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn on_word(&mut self, now: Now, from: NodeId, word: Word, out: &mut EffectsOf<P>) {
         if word.epoch <= self.epoch() {
             return self.help(now, from, word.epoch.saturating_sub(1), out);
         }
@@ -95,7 +95,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// The link is there: goes on with the state, or without it once that has taken too long.
-    fn go_on(&mut self, now: Now, out: &mut Effects<P::Message, P::Hard>) {
+    fn go_on(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let Some((link, until)) = self.next.clone() else { return };
         let state = self.instance.final_state();
         if let Some((checkpoint, snapshot)) = state {
@@ -115,7 +115,7 @@ impl<P: Instance> Epochs<P> {
         now: Now,
         links: Vec<Arc<Link>>,
         state: Option<Arc<Snapshot>>,
-        out: &mut Effects<P::Message, P::Hard>,
+        out: &mut EffectsOf<P>,
     ) {
         let Some(link) = links.last().cloned() else { return };
         let (root, waiting, end) = (link.root(), self.instance.waiting(), self.instance.last_index());

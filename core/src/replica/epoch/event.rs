@@ -66,9 +66,3 @@ pub enum Event {
         votes: bool,
     },
 }
-
-impl From<Event> for crate::event::Event {
-    fn from(event: Event) -> Self {
-        Self::Epoch(event)
-    }
-}

@@ -49,7 +49,7 @@ impl Setting {
 /// execution of that place, unless that can be read from what it writes anyway. It ends at the first change that makes
 /// sense ([`super::change::first`]): nothing is executed behind that, no checkpoint of that place is signed, and its
 /// state is made there whatever the interval, with the new members.
-pub trait Instance: Protocol<Message: Envelope, Hard: Kept> {
+pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::Event>> {
     /// What epochs need to know of its settings.
     fn setting(config: &Self::Config) -> Setting;
 

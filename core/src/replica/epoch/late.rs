@@ -16,7 +16,7 @@ use super::message::{LINKS, Message};
 use super::{Epochs, Event, Instance, Link, MAX_EPOCH, Setting};
 use crate::crypto::Claim;
 use crate::membership::{MAX_MEMBERS, Membership};
-use crate::protocol::Effects;
+use crate::protocol::EffectsOf;
 use crate::quorum::Byzantine;
 use crate::replica::FetchChunk;
 use crate::rules::Rule;
@@ -110,13 +110,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    pub(super) fn on_epoch(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        message: Message,
-        out: &mut Effects<P::Message, P::Hard>,
-    ) {
+    pub(super) fn on_epoch(&mut self, now: Now, from: NodeId, message: Message, out: &mut EffectsOf<P>) {
         match message {
             Message::Word(word) => self.on_word(now, from, *word, out),
             Message::Links(links) => self.on_links(now, from, links, out),
@@ -127,7 +121,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Sends one that is in an older epoch the links from there.
-    pub(super) fn help(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn help(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
         if self.helped.may(to, now, Span(self.setting.pause.0 / 2)) {
             let first = usize::try_from(epoch).unwrap_or(usize::MAX);
             let links: Vec<Arc<Link>> = self.links.iter().skip(first).take(LINKS).cloned().collect();
@@ -136,14 +130,14 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Says where it is to one that seems to be further on.
-    pub(super) fn ask(&mut self, now: Now, from: NodeId, epoch: u64, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn ask(&mut self, now: Now, from: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
         if epoch <= MAX_EPOCH && self.say_here(now, from, out) {
             out.note(|| Event::Behind { from, epoch }.into());
         }
     }
 
     /// Says where it is, unless it has just done so. Returns whether it did.
-    fn say_here(&mut self, now: Now, to: NodeId, out: &mut Effects<P::Message, P::Hard>) -> bool {
+    fn say_here(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
         let may = self.asked.may(to, now, Span(self.setting.pause.0 / 2));
         if may {
             out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), None);
@@ -153,7 +147,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Links, each of which has to follow the one before it. Whoever is about to get to the next epoch by itself gets a
     /// little time for it; further than that nobody does.
-    fn on_links(&mut self, now: Now, from: NodeId, links: Vec<Arc<Link>>, out: &mut Effects<P::Message, P::Hard>) {
+    fn on_links(&mut self, now: Now, from: NodeId, links: Vec<Arc<Link>>, out: &mut EffectsOf<P>) {
         let of_quorum = self.on(Rule::EpochLinkOfQuorum);
         let newest = links.iter().take(LINKS).map(|link| link.epoch).max().unwrap_or(0);
         let (mut taken, mut quorum, mut epoch) = (Vec::new(), self.quorum.clone(), self.epoch());
@@ -181,7 +175,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Tells these of the epoch that has begun.
-    pub(super) fn tell<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn tell<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
         let Some(link) = self.links.last() else { return };
         for to in crate::few::distinct(whom.copied()).into_iter().filter(|node| *node != self.id) {
             out.send(to, P::about_epochs(Message::Links(vec![Arc::clone(link)])), None);
@@ -189,7 +183,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Says again what somebody has not heard yet, as far as is known.
-    pub(super) fn tell_if_due(&mut self, now: Now, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn tell_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.telling.at.is_none_or(|at| at > now.mono) {
             return;
         }
@@ -202,7 +196,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// A retired replica's answer to one that fetches the state.
-    pub(super) fn serve(&self, to: NodeId, fetch: &FetchChunk, out: &mut Effects<P::Message, P::Hard>) {
+    pub(super) fn serve(&self, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
         let Some((hash, state)) = self.instance.newest_state() else { return };
         if let Some(chunk) = fetch.answer(hash, &state.data, self.setting.chunk_bytes) {
             out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);

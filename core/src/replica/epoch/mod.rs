@@ -44,6 +44,7 @@ pub mod instance;
 mod late;
 pub mod link;
 pub mod message;
+pub(crate) mod rules;
 #[cfg(test)]
 mod tests;
 
@@ -61,9 +62,8 @@ pub use message::Message;
 
 use crate::crypto::{Claim, Signer};
 use crate::membership::Membership;
-use crate::protocol::{Effect, Effects, Input, Protocol};
+use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status};
 use crate::quorum::Byzantine;
-use crate::record::NodeStatus;
 use crate::replica::Bundle;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, Format};
@@ -104,6 +104,8 @@ pub struct Epochs<P: Instance> {
 impl<P: Instance> Protocol for Epochs<P> {
     type Message = P::Message;
     type Hard = P::Hard;
+    type Event = P::Event;
+    type Detail = P::Detail;
     type Config = P::Config;
 
     fn recover(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, now: Now) -> Self {
@@ -138,7 +140,7 @@ impl<P: Instance> Protocol for Epochs<P> {
         }
     }
 
-    fn step(&mut self, now: Now, input: Input<P::Message>, out: &mut Effects<P::Message, P::Hard>) {
+    fn step(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::Requests(bundles) => {
@@ -163,7 +165,7 @@ impl<P: Instance> Protocol for Epochs<P> {
         [self.instance.next_deadline(), self.telling.deadline(), next].into_iter().flatten().min()
     }
 
-    fn status(&self) -> NodeStatus {
+    fn status(&self) -> Status<P::Detail> {
         self.instance.status()
     }
 
@@ -223,7 +225,7 @@ impl<P: Instance> Epochs<P> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
-    fn receive(&mut self, now: Now, from: NodeId, message: P::Message, out: &mut Effects<P::Message, P::Hard>) {
+    fn receive(&mut self, now: Now, from: NodeId, message: P::Message, out: &mut EffectsOf<P>) {
         if self.format.is_none() || from == self.id {
             return;
         }
@@ -235,14 +237,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// A message of some epoch.
-    fn receive_in(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        epoch: u64,
-        message: P::Message,
-        out: &mut Effects<P::Message, P::Hard>,
-    ) {
+    fn receive_in(&mut self, now: Now, from: NodeId, epoch: u64, message: P::Message, out: &mut EffectsOf<P>) {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => self.help(now, from, epoch, out),
             Ordering::Equal => {
@@ -257,7 +252,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Hands an input to the instance of this epoch, and sends what it says in its name.
-    fn hand(&mut self, now: Now, input: Input<P::Message>, out: &mut Effects<P::Message, P::Hard>) {
+    fn hand(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         let (effects, mail) = (out.as_slice().len(), out.mail().len());
         self.instance.step(now, input, out);
         let epoch = self.epoch();
@@ -275,11 +270,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Whoever asks for a change of members and is not the operator is not heard.
-    fn without_usurped(
-        &self,
-        mut bundles: Vec<Arc<Bundle>>,
-        out: &mut Effects<P::Message, P::Hard>,
-    ) -> Vec<Arc<Bundle>> {
+    fn without_usurped(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
         if self.on(Rule::EpochChangeByOperatorOnly) {
             bundles.retain(|bundle| {
                 let is_usurped = change::is_usurped(bundle);

@@ -113,7 +113,12 @@ impl Accuser {
 
     /// Evidence comes in, its signatures verified unless it is moot. Returns false where it convicts nobody: whoever
     /// sends such lies.
-    pub(crate) fn take<M, H>(&mut self, from: NodeId, evidence: Arc<Evidence>, out: &mut Effects<M, H>) -> bool {
+    pub(crate) fn take<M, H, E: From<Event>>(
+        &mut self,
+        from: NodeId,
+        evidence: Arc<Evidence>,
+        out: &mut Effects<M, H, E>,
+    ) -> bool {
         if self.is_moot(&evidence) {
             return true;
         }
@@ -138,11 +143,11 @@ impl Accuser {
     }
 
     /// What is to be said now, if anything: pieces for all peers, and requests for the protocol.
-    pub(crate) fn due<M, H>(
+    pub(crate) fn due<M, H, E: From<Event>>(
         &mut self,
         now: Mono,
         signer: Option<&dyn Signer>,
-        out: &mut Effects<M, H>,
+        out: &mut Effects<M, H, E>,
     ) -> Vec<(Arc<Evidence>, Arc<Bundle>)> {
         if self.say_at.is_none_or(|at| at > now) {
             return Vec::new();
@@ -183,7 +188,11 @@ impl Accuser {
     }
 
     /// All that the cluster has decided, as the state machine says it. Returns what is new.
-    pub(crate) fn decided<M, H>(&mut self, convictions: &[Conviction], out: &mut Effects<M, H>) -> Vec<Conviction> {
+    pub(crate) fn decided<M, H, E: From<Event>>(
+        &mut self,
+        convictions: &[Conviction],
+        out: &mut Effects<M, H, E>,
+    ) -> Vec<Conviction> {
         let is_new = |conviction: &&Conviction| !self.has_convicted(conviction.culprit);
         let new: Vec<Conviction> = convictions.iter().filter(is_new).copied().collect();
         for conviction in &new {

@@ -27,10 +27,3 @@ pub enum Event {
     /// The cluster has decided it: it is in the replicated state.
     Convicted(Conviction),
 }
-
-/// Not for code that decides: what follows from evidence follows from the evidence itself.
-impl From<Event> for crate::event::Event {
-    fn from(event: Event) -> Self {
-        Self::Evidence(event)
-    }
-}

@@ -86,9 +86,9 @@ fn a_request_that_was_executed_is_answered_again_and_not_ordered_again() {
     pool.remember(reply(1, 2));
     pool.executed(&asked.hash());
     assert_eq!(pool.admit(Mono(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
-    let mut out: Effects<(), ()> = Effects::new();
+    let mut out: Effects<(), (), ()> = Effects::new();
     pool.take_in(Mono(2), vec![asked], &mut out);
-    let answered = |effect: &Effect<(), ()>| match effect {
+    let answered = |effect: &Effect<(), (), ()>| match effect {
         Effect::Answer { number, outcome: Outcome::Replied(reply), .. } => Some((*number, reply.number)),
         _ => None,
     };
@@ -121,9 +121,10 @@ fn clients_that_ask_for_everything_leave_room_for_one_that_comes_late() {
     }
     assert_eq!((pool.requests(), refused), (48, 144), "three shares as large as what is free");
     assert_eq!(pool.admit(Mono(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
-    let mut out: Effects<(), ()> = Effects::new();
+    let mut out: Effects<(), (), ()> = Effects::new();
     pool.take_in(Mono(1), vec![bundle(1, &[99], 1)], &mut out);
-    let overloaded = |effect: &Effect<(), ()>| matches!(effect, Effect::Answer { outcome: Outcome::Overloaded, .. });
+    let overloaded =
+        |effect: &Effect<(), (), ()>| matches!(effect, Effect::Answer { outcome: Outcome::Overloaded, .. });
     assert!(out.as_slice().iter().all(overloaded) && !out.is_empty());
 }
 

@@ -174,7 +174,7 @@ impl Model {
     }
 
     fn keep(&mut self, local: Local) -> u32 {
-        let status = local.raft.status();
+        let status = local.raft.status().map(Into::into);
         let hashes: Box<[u128]> = self.orders.iter().map(|(names, _)| local.projection(&status, names)).collect();
         // The first order leaves all names as they are.
         let (number, new) = self.local_index.insert(hashes[0]);

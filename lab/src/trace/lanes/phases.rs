@@ -7,7 +7,7 @@
 
 use quorumscope_core::event::Event;
 use quorumscope_core::protocols::hybrid::rounds;
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::protocols::{hotstuff, pbft, raft};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{LogIndex, Sequence, Term, Time};
@@ -93,63 +93,63 @@ fn said(event: &Event) -> Option<(What, usize)> {
         Event::Rounds(event) => of_rounds(event),
         Event::HotStuff(event) => of_hotstuff(event),
         // Entries of followers come by another event.
-        Event::EntriesAppended { last, .. } => Some((What::Entry(*last), 0)),
+        Event::Raft(raft::Event::EntriesAppended { last, .. }) => Some((What::Entry(*last), 0)),
         // It orders no client's request.
         Event::Opening(_)
-        | Event::Recovered { .. }
-        | Event::ElectionTimerSet { .. }
-        | Event::TermAdopted { .. }
-        | Event::BecameFollower { .. }
-        | Event::BecamePreCandidate { .. }
-        | Event::BecameCandidate { .. }
-        | Event::BecameLeader { .. }
-        | Event::VoteDecided { .. }
-        | Event::VoteCounted { .. }
-        | Event::AppendAccepted { .. }
-        | Event::LogTruncated { .. }
-        | Event::AppendRefused { .. }
-        | Event::NextIndexMoved { .. }
-        | Event::CommitAdvanced { .. }
-        | Event::CommitHeld { .. }
-        | Event::MessageIgnored { .. }
-        | Event::ProposalRefused { .. }
-        | Event::MembershipActs { .. }
-        | Event::ChangeRefused { .. }
-        | Event::ChangeAccepted { .. }
-        | Event::ChangeOver { .. }
-        | Event::LearnerCaughtUp { .. }
-        | Event::TransferOver { .. }
-        | Event::SnapshotStarted { .. }
-        | Event::LogCompacted { .. }
-        | Event::SnapshotTransferStarted { .. }
-        | Event::ProjectionSent { .. }
-        | Event::FeederChosen { .. }
-        | Event::SnapshotTransferResumed { .. }
-        | Event::SnapshotTransferEnded { .. }
-        | Event::SnapshotAccepted { .. }
-        | Event::SnapshotNotNeeded { .. }
-        | Event::SnapshotRestored { .. }
-        | Event::DiskHangs { .. }
-        | Event::QuorumUnheard { .. }
-        | Event::ReadsForwarded { .. }
-        | Event::ReadsHeld { .. }
-        | Event::ReadRoundBegan { .. }
-        | Event::ReadRoundConfirmed { .. }
-        | Event::ReadByLease { .. }
-        | Event::ReadServed { .. }
-        | Event::ReadsRefused { .. }
-        | Event::TransferBegan { .. }
-        | Event::TimeoutNowSent { .. }
-        | Event::TimeoutNowTaken { .. }
+        | Event::Raft(raft::Event::Recovered { .. })
+        | Event::Raft(raft::Event::ElectionTimerSet { .. })
+        | Event::Raft(raft::Event::TermAdopted { .. })
+        | Event::Raft(raft::Event::BecameFollower { .. })
+        | Event::Raft(raft::Event::BecamePreCandidate { .. })
+        | Event::Raft(raft::Event::BecameCandidate { .. })
+        | Event::Raft(raft::Event::BecameLeader { .. })
+        | Event::Raft(raft::Event::VoteDecided { .. })
+        | Event::Raft(raft::Event::VoteCounted { .. })
+        | Event::Raft(raft::Event::AppendAccepted { .. })
+        | Event::Raft(raft::Event::LogTruncated { .. })
+        | Event::Raft(raft::Event::AppendRefused { .. })
+        | Event::Raft(raft::Event::NextIndexMoved { .. })
+        | Event::Raft(raft::Event::CommitAdvanced { .. })
+        | Event::Raft(raft::Event::CommitHeld { .. })
+        | Event::Raft(raft::Event::MessageIgnored { .. })
+        | Event::Raft(raft::Event::ProposalRefused { .. })
+        | Event::Raft(raft::Event::MembershipActs { .. })
+        | Event::Raft(raft::Event::ChangeRefused { .. })
+        | Event::Raft(raft::Event::ChangeAccepted { .. })
+        | Event::Raft(raft::Event::ChangeOver { .. })
+        | Event::Raft(raft::Event::LearnerCaughtUp { .. })
+        | Event::Raft(raft::Event::TransferOver { .. })
+        | Event::Raft(raft::Event::SnapshotStarted { .. })
+        | Event::Raft(raft::Event::LogCompacted { .. })
+        | Event::Raft(raft::Event::SnapshotTransferStarted { .. })
+        | Event::Raft(raft::Event::ProjectionSent { .. })
+        | Event::Raft(raft::Event::FeederChosen { .. })
+        | Event::Raft(raft::Event::SnapshotTransferResumed { .. })
+        | Event::Raft(raft::Event::SnapshotTransferEnded { .. })
+        | Event::Raft(raft::Event::SnapshotAccepted { .. })
+        | Event::Raft(raft::Event::SnapshotNotNeeded { .. })
+        | Event::Raft(raft::Event::SnapshotRestored { .. })
+        | Event::Raft(raft::Event::DiskHangs { .. })
+        | Event::Raft(raft::Event::QuorumUnheard { .. })
+        | Event::Raft(raft::Event::ReadsForwarded { .. })
+        | Event::Raft(raft::Event::ReadsHeld { .. })
+        | Event::Raft(raft::Event::ReadRoundBegan { .. })
+        | Event::Raft(raft::Event::ReadRoundConfirmed { .. })
+        | Event::Raft(raft::Event::ReadByLease { .. })
+        | Event::Raft(raft::Event::ReadServed { .. })
+        | Event::Raft(raft::Event::ReadsRefused { .. })
+        | Event::Raft(raft::Event::TransferBegan { .. })
+        | Event::Raft(raft::Event::TimeoutNowSent { .. })
+        | Event::Raft(raft::Event::TimeoutNowTaken { .. })
         | Event::Evidence(_)
-        | Event::TransferAborted { .. }
-        | Event::TransferRefused { .. }
-        | Event::ProposalRefusedInTransfer { .. }
-        | Event::ProposalTooLarge { .. }
-        | Event::WindowFull { .. }
-        | Event::AnsweredEarly { .. }
-        | Event::LeadershipPreferred { .. }
-        | Event::SnapshotPartsDropped { .. }
+        | Event::Raft(raft::Event::TransferAborted { .. })
+        | Event::Raft(raft::Event::TransferRefused { .. })
+        | Event::Raft(raft::Event::ProposalRefusedInTransfer { .. })
+        | Event::Raft(raft::Event::ProposalTooLarge { .. })
+        | Event::Raft(raft::Event::WindowFull { .. })
+        | Event::Raft(raft::Event::AnsweredEarly { .. })
+        | Event::Raft(raft::Event::LeadershipPreferred { .. })
+        | Event::Raft(raft::Event::SnapshotPartsDropped { .. })
         | Event::Hybrid(_) => None,
     }
 }

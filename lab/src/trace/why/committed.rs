@@ -10,7 +10,7 @@ use core::fmt::Display;
 
 use quorumscope_core::event::{CommitReason, Event};
 use quorumscope_core::protocols::hybrid::rounds;
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::protocols::{hotstuff, pbft, raft};
 use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Sequence, Term};
@@ -134,7 +134,7 @@ fn counted_with<'a>(
                     return Some((with, Some(of_leader)));
                 }
             }
-            Body::Noted(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds })
+            Body::Noted(Event::Raft(raft::Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
                 if *from < index && index <= *to =>
             {
                 counted = Some((*to, None));

@@ -6,6 +6,7 @@
 
 use quorumscope_core::event::{CommitReason, Event, FollowerReason, IgnoreReason, Refusal, TimerReason};
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft;
 use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
@@ -28,8 +29,10 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
         Event::Hybrid(event) => switch::explain(node, event),
         Event::Evidence(event) => evidence::explain(node, event),
         Event::Epoch(event) => epoch::explain(node, event),
-        Event::Recovered { term, voted_for, last_index } => recovered(node, *term, *voted_for, *last_index),
-        Event::ElectionTimerSet { timeout, reason } => {
+        Event::Raft(raft::Event::Recovered { term, voted_for, last_index }) => {
+            recovered(node, *term, *voted_for, *last_index)
+        }
+        Event::Raft(raft::Event::ElectionTimerSet { timeout, reason }) => {
             let template = match reason {
                 TimerReason::Started => text::TIMER_STARTED,
                 TimerReason::HeardLeader => text::TIMER_HEARD,
@@ -43,19 +46,21 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
                 .by(&[Rule::RandomizedTimeout])
                 .with([("timeout", span(*timeout))])
         }
-        Event::TermAdopted { from, to, seen_from } => term_adopted(node, *from, *to, *seen_from),
-        Event::BecameFollower { term, leader, reason } => became_follower(node, *term, *leader, *reason),
-        Event::BecamePreCandidate { prospective } => {
+        Event::Raft(raft::Event::TermAdopted { from, to, seen_from }) => term_adopted(node, *from, *to, *seen_from),
+        Event::Raft(raft::Event::BecameFollower { term, leader, reason }) => {
+            became_follower(node, *term, *leader, *reason)
+        }
+        Event::Raft(raft::Event::BecamePreCandidate { prospective }) => {
             Explanation::of(fill(text::PRE_CANDIDATE, &[("node", &node), ("term", &prospective.0)]))
                 .because(principle::PRE_VOTE, paper::PRE_VOTE)
                 .with([("term it would start", prospective.0.to_string())])
         }
-        Event::BecameCandidate { term } => {
+        Event::Raft(raft::Event::BecameCandidate { term }) => {
             Explanation::of(fill(text::CANDIDATE, &[("node", &node), ("term", &term.0)]))
                 .because(principle::CANDIDATE, paper::ELECTION)
                 .with([("currentTerm", term.0.to_string())])
         }
-        Event::BecameLeader { term, votes } => {
+        Event::Raft(raft::Event::BecameLeader { term, votes }) => {
             let (count, voters) = (words::votes(votes.len()), words::list(votes));
             let values: [(&str, &dyn core::fmt::Display); 4] =
                 [("node", &node), ("term", &term.0), ("count", &count), ("votes", &voters)];
@@ -64,7 +69,7 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
                 .by(&[Rule::MajorityQuorum])
                 .with([("currentTerm", term.0.to_string()), ("votes", voters)])
         }
-        Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, refusal } => {
+        Event::Raft(raft::Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, refusal }) => {
             let vote = Vote {
                 node,
                 pre_vote: *pre_vote,
@@ -78,7 +83,7 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
                 Some(refusal) => vote.refused(*refusal),
             }
         }
-        Event::VoteCounted { pre_vote, term, voter, granted, granted_total, needed } => {
+        Event::Raft(raft::Event::VoteCounted { pre_vote, term, voter, granted, granted_total, needed }) => {
             let template = if *granted { text::COUNTED_YES } else { text::COUNTED_NO };
             let kind = if *pre_vote { text::PRE_REQUEST } else { text::REQUEST };
             Explanation::of(fill(
@@ -96,20 +101,26 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
             .by(&[Rule::MajorityQuorum])
             .with([("yes so far", granted_total.to_string()), ("needed", needed.to_string())])
         }
-        Event::EntriesAppended { first, last, term } => appended(node, *first, *last, *term),
-        Event::AppendAccepted { leader, matched, new } => append_accepted(node, *leader, *matched, *new),
-        Event::LogTruncated { from, through, leader } => truncated(node, *from, *through, *leader),
-        Event::AppendRefused { leader, expected, found } => append_refused(node, *leader, *expected, *found),
-        Event::NextIndexMoved { follower, from, to } => next_index_moved(node, *follower, *from, *to),
-        Event::CommitAdvanced { from, to, reason } => commit_advanced(node, *from, *to, *reason),
-        Event::CommitHeld { quorum_index, entry_term, current_term } => Explanation::of(fill(
+        Event::Raft(raft::Event::EntriesAppended { first, last, term }) => appended(node, *first, *last, *term),
+        Event::Raft(raft::Event::AppendAccepted { leader, matched, new }) => {
+            append_accepted(node, *leader, *matched, *new)
+        }
+        Event::Raft(raft::Event::LogTruncated { from, through, leader }) => truncated(node, *from, *through, *leader),
+        Event::Raft(raft::Event::AppendRefused { leader, expected, found }) => {
+            append_refused(node, *leader, *expected, *found)
+        }
+        Event::Raft(raft::Event::NextIndexMoved { follower, from, to }) => {
+            next_index_moved(node, *follower, *from, *to)
+        }
+        Event::Raft(raft::Event::CommitAdvanced { from, to, reason }) => commit_advanced(node, *from, *to, *reason),
+        Event::Raft(raft::Event::CommitHeld { quorum_index, entry_term, current_term }) => Explanation::of(fill(
             text::COMMIT_HELD,
             &[("node", &node), ("index", quorum_index), ("entry_term", &entry_term.0), ("term", &current_term.0)],
         ))
         .because(principle::OLDER_TERM, paper::OLDER_TERMS)
         .by(&[Rule::CommitOwnTermOnly])
         .with([("held by a quorum", pair(*quorum_index, *entry_term)), ("currentTerm", current_term.0.to_string())]),
-        Event::MessageIgnored { from, reason } => {
+        Event::Raft(raft::Event::MessageIgnored { from, reason }) => {
             let (reason, paper) = match reason {
                 IgnoreReason::StaleTerm => (text::IGNORED_STALE, paper::TERMS),
                 IgnoreReason::WrongRole => (text::IGNORED_ROLE, paper::NONE),
@@ -123,7 +134,7 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
             Explanation::of(fill(text::IGNORED, &[("node", &node), ("from", from), ("reason", &reason)]))
                 .because(principle::NONE, paper)
         }
-        Event::ProposalRefused { leader, overloaded, limit } => {
+        Event::Raft(raft::Event::ProposalRefused { leader, overloaded, limit }) => {
             let (template, principle) = match (overloaded, leader) {
                 (true, _) => (text::REFUSED_PROPOSAL_LOAD, principle::NONE),
                 (false, Some(_)) => (text::REFUSED_PROPOSAL_LEADER, principle::NOT_LEADER),
@@ -135,58 +146,76 @@ pub(super) fn explain(node: NodeId, event: &Event) -> Explanation {
                 [("node", &node), ("leader", &leader), ("limit", &limit)];
             Explanation::of(fill(template, &values)).because(principle, paper::CLIENTS)
         }
-        Event::MembershipActs { index, members } => members_act(node, *index, members),
-        Event::ChangeRefused { reason } => operator::change_refused(node, *reason),
-        Event::SnapshotStarted { index, previous, reason } => snapshot::started(node, *index, *previous, *reason),
-        Event::LogCompacted { snapshot, bytes, base, dropped } => {
+        Event::Raft(raft::Event::MembershipActs { index, members }) => members_act(node, *index, members),
+        Event::Raft(raft::Event::ChangeRefused { reason }) => operator::change_refused(node, *reason),
+        Event::Raft(raft::Event::SnapshotStarted { index, previous, reason }) => {
+            snapshot::started(node, *index, *previous, *reason)
+        }
+        Event::Raft(raft::Event::LogCompacted { snapshot, bytes, base, dropped }) => {
             snapshot::compacted(node, *snapshot, *bytes, *base, *dropped)
         }
-        Event::SnapshotTransferStarted { follower, next, base, index, bytes } => {
+        Event::Raft(raft::Event::SnapshotTransferStarted { follower, next, base, index, bytes }) => {
             snapshot::transfer_started(node, *follower, *next, *base, *index, *bytes)
         }
-        Event::FeederChosen { node: fed, feeder } => snapshot::feeder(node, *fed, *feeder),
-        Event::ProjectionSent { edge, index, bytes } => snapshot::projection(node, *edge, *index, *bytes),
-        Event::SnapshotTransferResumed { follower, index, offset } => {
+        Event::Raft(raft::Event::FeederChosen { node: fed, feeder }) => snapshot::feeder(node, *fed, *feeder),
+        Event::Raft(raft::Event::ProjectionSent { edge, index, bytes }) => {
+            snapshot::projection(node, *edge, *index, *bytes)
+        }
+        Event::Raft(raft::Event::SnapshotTransferResumed { follower, index, offset }) => {
             snapshot::transfer_resumed(node, *follower, *index, *offset)
         }
-        Event::SnapshotTransferEnded { follower, index } => snapshot::transfer_ended(node, *follower, *index),
-        Event::SnapshotAccepted { leader, last, bytes, superseded } => {
+        Event::Raft(raft::Event::SnapshotTransferEnded { follower, index }) => {
+            snapshot::transfer_ended(node, *follower, *index)
+        }
+        Event::Raft(raft::Event::SnapshotAccepted { leader, last, bytes, superseded }) => {
             snapshot::accepted(node, *leader, *last, *bytes, *superseded)
         }
-        Event::SnapshotNotNeeded { leader, index, commit } => snapshot::not_needed(node, *leader, *index, *commit),
-        Event::SnapshotPartsDropped { leader, index, received, by } => {
+        Event::Raft(raft::Event::SnapshotNotNeeded { leader, index, commit }) => {
+            snapshot::not_needed(node, *leader, *index, *commit)
+        }
+        Event::Raft(raft::Event::SnapshotPartsDropped { leader, index, received, by }) => {
             snapshot::parts_dropped(node, *leader, *index, *received, *by)
         }
-        Event::SnapshotRestored { index } => snapshot::restored(node, *index),
-        Event::DiskHangs { waited } => lead::disk_hangs(node, *waited),
-        Event::QuorumUnheard { heard, within } => lead::quorum_unheard(node, heard, *within),
-        Event::ReadsForwarded { leader, reads } => lead::reads_forwarded(node, *leader, *reads),
-        Event::ReadsHeld { reads, term } => lead::reads_held(node, *reads, *term),
-        Event::ReadRoundBegan { round, reads, index } => lead::round(text::READ_ROUND, node, *round, *reads, *index),
-        Event::ReadRoundConfirmed { round, reads, index } => {
+        Event::Raft(raft::Event::SnapshotRestored { index }) => snapshot::restored(node, *index),
+        Event::Raft(raft::Event::DiskHangs { waited }) => lead::disk_hangs(node, *waited),
+        Event::Raft(raft::Event::QuorumUnheard { heard, within }) => lead::quorum_unheard(node, heard, *within),
+        Event::Raft(raft::Event::ReadsForwarded { leader, reads }) => lead::reads_forwarded(node, *leader, *reads),
+        Event::Raft(raft::Event::ReadsHeld { reads, term }) => lead::reads_held(node, *reads, *term),
+        Event::Raft(raft::Event::ReadRoundBegan { round, reads, index }) => {
+            lead::round(text::READ_ROUND, node, *round, *reads, *index)
+        }
+        Event::Raft(raft::Event::ReadRoundConfirmed { round, reads, index }) => {
             lead::round(text::READ_CONFIRMED, node, *round, *reads, *index)
         }
-        Event::ReadByLease { index, left } => lead::read_by_lease(node, *index, *left),
-        Event::ReadServed { index, how } => lead::read_served(node, *index, *how),
-        Event::ReadsRefused { reads, leader } => lead::reads_refused(node, *reads, *leader),
-        Event::TransferBegan { to, lacks, within } => lead::transfer_began(node, *to, *lacks, *within),
-        Event::TimeoutNowSent { to } => {
+        Event::Raft(raft::Event::ReadByLease { index, left }) => lead::read_by_lease(node, *index, *left),
+        Event::Raft(raft::Event::ReadServed { index, how }) => lead::read_served(node, *index, *how),
+        Event::Raft(raft::Event::ReadsRefused { reads, leader }) => lead::reads_refused(node, *reads, *leader),
+        Event::Raft(raft::Event::TransferBegan { to, lacks, within }) => {
+            lead::transfer_began(node, *to, *lacks, *within)
+        }
+        Event::Raft(raft::Event::TimeoutNowSent { to }) => {
             lead::transfer(text::TIMEOUT_NOW_SENT, node, *to).by(&[Rule::LeaseEndsAtTransfer])
         }
-        Event::TimeoutNowTaken { from } => lead::transfer(text::TIMEOUT_NOW_TAKEN, node, *from),
-        Event::TransferAborted { to } => {
+        Event::Raft(raft::Event::TimeoutNowTaken { from }) => lead::transfer(text::TIMEOUT_NOW_TAKEN, node, *from),
+        Event::Raft(raft::Event::TransferAborted { to }) => {
             lead::transfer(text::TRANSFER_ABORTED, node, *to).by(&[Rule::TransferHasDeadline])
         }
-        Event::TransferRefused { to, reason } => lead::transfer_refused(node, *to, *reason),
-        Event::ProposalRefusedInTransfer { to } => lead::transfer(text::REFUSED_PROPOSAL_TRANSFER, node, *to),
-        Event::ProposalTooLarge { bytes, limit } => lead::too_large(node, *bytes, *limit),
-        Event::WindowFull { follower, limit } => lead::window_full(node, *follower, *limit),
-        Event::LeadershipPreferred { to, zone, own, calm } => lead::preferred(node, *to, *zone, *own, *calm),
-        Event::AnsweredEarly { index, term, commit } => lead::answered_early(node, *index, *term, *commit),
-        Event::ChangeAccepted { index, members } => operator::change_accepted(node, *index, members),
-        Event::ChangeOver { index, fate } => operator::change_over(node, *index, *fate),
-        Event::TransferOver { to, leader } => operator::transfer_over(node, *to, *leader),
-        Event::LearnerCaughtUp { learner, index } => operator::caught_up(node, *learner, *index),
+        Event::Raft(raft::Event::TransferRefused { to, reason }) => lead::transfer_refused(node, *to, *reason),
+        Event::Raft(raft::Event::ProposalRefusedInTransfer { to }) => {
+            lead::transfer(text::REFUSED_PROPOSAL_TRANSFER, node, *to)
+        }
+        Event::Raft(raft::Event::ProposalTooLarge { bytes, limit }) => lead::too_large(node, *bytes, *limit),
+        Event::Raft(raft::Event::WindowFull { follower, limit }) => lead::window_full(node, *follower, *limit),
+        Event::Raft(raft::Event::LeadershipPreferred { to, zone, own, calm }) => {
+            lead::preferred(node, *to, *zone, *own, *calm)
+        }
+        Event::Raft(raft::Event::AnsweredEarly { index, term, commit }) => {
+            lead::answered_early(node, *index, *term, *commit)
+        }
+        Event::Raft(raft::Event::ChangeAccepted { index, members }) => operator::change_accepted(node, *index, members),
+        Event::Raft(raft::Event::ChangeOver { index, fate }) => operator::change_over(node, *index, *fate),
+        Event::Raft(raft::Event::TransferOver { to, leader }) => operator::transfer_over(node, *to, *leader),
+        Event::Raft(raft::Event::LearnerCaughtUp { learner, index }) => operator::caught_up(node, *learner, *index),
     }
 }
 

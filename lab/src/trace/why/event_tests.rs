@@ -10,14 +10,14 @@ const NODE: NodeId = NodeId(4);
 
 fn vote(refusal: Option<Refusal>, candidate_last: (u64, u64), own_last: (u64, u64)) -> Event {
     let last = |(index, term)| (LogIndex(index), Term(term));
-    Event::VoteDecided {
+    Event::Raft(raft::Event::VoteDecided {
         pre_vote: false,
         term: Term(2),
         candidate: NodeId(1),
         candidate_last: last(candidate_last),
         own_last: last(own_last),
         refusal,
-    }
+    })
 }
 
 fn observed(observer: NodeId) -> Membership {
@@ -26,56 +26,72 @@ fn observed(observer: NodeId) -> Membership {
 
 fn one_of_each() -> Vec<Event> {
     let mut events = vec![
-        Event::Recovered { term: Term(1), voted_for: None, last_index: LogIndex(0) },
-        Event::TermAdopted { from: Term(1), to: Term(2), seen_from: None },
-        Event::TermAdopted { from: Term(1), to: Term(2), seen_from: Some(NodeId(1)) },
-        Event::BecamePreCandidate { prospective: Term(2) },
-        Event::BecameCandidate { term: Term(2) },
-        Event::BecameLeader { term: Term(2), votes: vec![NodeId(1), NodeId(4)] },
-        Event::EntriesAppended { first: LogIndex(3), last: LogIndex(4), term: Term(2) },
-        Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 2 },
-        Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 0 },
-        Event::LogTruncated { from: LogIndex(5), through: LogIndex(6), leader: NodeId(1) },
-        Event::AppendRefused { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: None },
-        Event::AppendRefused { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: Some(Term(2)) },
-        Event::NextIndexMoved { follower: NodeId(1), from: LogIndex(6), to: LogIndex(3) },
-        Event::CommitAdvanced { from: LogIndex(1), to: LogIndex(2), reason: CommitReason::QuorumHolds },
-        Event::CommitAdvanced { from: LogIndex(1), to: LogIndex(2), reason: CommitReason::LeaderSaid(NodeId(1)) },
-        Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) },
-        Event::ProposalRefused { leader: None, overloaded: false, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: false, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: None },
-        Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: Some(Limit::Entries(9)) },
-        Event::ProposalTooLarge { bytes: 8, limit: 7 },
-        Event::WindowFull { follower: NodeId(1), limit: Limit::Bytes(9) },
-        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: Span(1_200_000) },
-        Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: Span(1_200_000) },
-        Event::AnsweredEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) },
+        Event::Raft(raft::Event::Recovered { term: Term(1), voted_for: None, last_index: LogIndex(0) }),
+        Event::Raft(raft::Event::TermAdopted { from: Term(1), to: Term(2), seen_from: None }),
+        Event::Raft(raft::Event::TermAdopted { from: Term(1), to: Term(2), seen_from: Some(NodeId(1)) }),
+        Event::Raft(raft::Event::BecamePreCandidate { prospective: Term(2) }),
+        Event::Raft(raft::Event::BecameCandidate { term: Term(2) }),
+        Event::Raft(raft::Event::BecameLeader { term: Term(2), votes: vec![NodeId(1), NodeId(4)] }),
+        Event::Raft(raft::Event::EntriesAppended { first: LogIndex(3), last: LogIndex(4), term: Term(2) }),
+        Event::Raft(raft::Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 2 }),
+        Event::Raft(raft::Event::AppendAccepted { leader: NodeId(1), matched: LogIndex(4), new: 0 }),
+        Event::Raft(raft::Event::LogTruncated { from: LogIndex(5), through: LogIndex(6), leader: NodeId(1) }),
+        Event::Raft(raft::Event::AppendRefused { leader: NodeId(1), expected: (LogIndex(5), Term(1)), found: None }),
+        Event::Raft(raft::Event::AppendRefused {
+            leader: NodeId(1),
+            expected: (LogIndex(5), Term(1)),
+            found: Some(Term(2)),
+        }),
+        Event::Raft(raft::Event::NextIndexMoved { follower: NodeId(1), from: LogIndex(6), to: LogIndex(3) }),
+        Event::Raft(raft::Event::CommitAdvanced {
+            from: LogIndex(1),
+            to: LogIndex(2),
+            reason: CommitReason::QuorumHolds,
+        }),
+        Event::Raft(raft::Event::CommitAdvanced {
+            from: LogIndex(1),
+            to: LogIndex(2),
+            reason: CommitReason::LeaderSaid(NodeId(1)),
+        }),
+        Event::Raft(raft::Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) }),
+        Event::Raft(raft::Event::ProposalRefused { leader: None, overloaded: false, limit: None }),
+        Event::Raft(raft::Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: false, limit: None }),
+        Event::Raft(raft::Event::ProposalRefused { leader: Some(NodeId(1)), overloaded: true, limit: None }),
+        Event::Raft(raft::Event::ProposalRefused {
+            leader: Some(NodeId(1)),
+            overloaded: true,
+            limit: Some(Limit::Entries(9)),
+        }),
+        Event::Raft(raft::Event::ProposalTooLarge { bytes: 8, limit: 7 }),
+        Event::Raft(raft::Event::WindowFull { follower: NodeId(1), limit: Limit::Bytes(9) }),
+        Event::Raft(raft::Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: Span(1_200_000) }),
+        Event::Raft(raft::Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: Span(1_200_000) }),
+        Event::Raft(raft::Event::AnsweredEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) }),
         vote(None, (7, 1), (7, 1)),
-        Event::DiskHangs { waited: Span(300_000) },
-        Event::QuorumUnheard { heard: vec![NODE], within: Span(300_000) },
-        Event::ReadsForwarded { leader: NodeId(1), reads: 2 },
-        Event::ReadsHeld { reads: 1, term: Term(2) },
-        Event::ReadRoundBegan { round: 3, reads: 2, index: LogIndex(4) },
-        Event::ReadRoundConfirmed { round: 3, reads: 2, index: LogIndex(4) },
-        Event::ReadByLease { index: LogIndex(4), left: Span(20_000) },
-        Event::ReadsRefused { reads: 1, leader: None },
-        Event::ReadsRefused { reads: 1, leader: Some(NodeId(1)) },
-        Event::TransferBegan { to: NodeId(1), lacks: 2, within: Span(300_000) },
-        Event::TimeoutNowSent { to: NodeId(1) },
-        Event::TimeoutNowTaken { from: NodeId(1) },
-        Event::TransferAborted { to: NodeId(1) },
-        Event::TransferOver { to: NodeId(1), leader: NodeId(1) },
-        Event::TransferOver { to: NodeId(1), leader: NodeId(2) },
-        Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]) },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Committed },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::RolledBack },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Unknown },
-        Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) },
-        Event::ProposalRefusedInTransfer { to: NodeId(1) },
+        Event::Raft(raft::Event::DiskHangs { waited: Span(300_000) }),
+        Event::Raft(raft::Event::QuorumUnheard { heard: vec![NODE], within: Span(300_000) }),
+        Event::Raft(raft::Event::ReadsForwarded { leader: NodeId(1), reads: 2 }),
+        Event::Raft(raft::Event::ReadsHeld { reads: 1, term: Term(2) }),
+        Event::Raft(raft::Event::ReadRoundBegan { round: 3, reads: 2, index: LogIndex(4) }),
+        Event::Raft(raft::Event::ReadRoundConfirmed { round: 3, reads: 2, index: LogIndex(4) }),
+        Event::Raft(raft::Event::ReadByLease { index: LogIndex(4), left: Span(20_000) }),
+        Event::Raft(raft::Event::ReadsRefused { reads: 1, leader: None }),
+        Event::Raft(raft::Event::ReadsRefused { reads: 1, leader: Some(NodeId(1)) }),
+        Event::Raft(raft::Event::TransferBegan { to: NodeId(1), lacks: 2, within: Span(300_000) }),
+        Event::Raft(raft::Event::TimeoutNowSent { to: NodeId(1) }),
+        Event::Raft(raft::Event::TimeoutNowTaken { from: NodeId(1) }),
+        Event::Raft(raft::Event::TransferAborted { to: NodeId(1) }),
+        Event::Raft(raft::Event::TransferOver { to: NodeId(1), leader: NodeId(1) }),
+        Event::Raft(raft::Event::TransferOver { to: NodeId(1), leader: NodeId(2) }),
+        Event::Raft(raft::Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]) }),
+        Event::Raft(raft::Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Committed }),
+        Event::Raft(raft::Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::RolledBack }),
+        Event::Raft(raft::Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Unknown }),
+        Event::Raft(raft::Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) }),
+        Event::Raft(raft::Event::ProposalRefusedInTransfer { to: NodeId(1) }),
     ];
     for how in [ReadHow::Index, ReadHow::Lease, ReadHow::Stale] {
-        events.push(Event::ReadServed { index: LogIndex(4), how });
+        events.push(Event::Raft(raft::Event::ReadServed { index: LogIndex(4), how }));
     }
     for reason in [
         TransferRefusal::NotLeader,
@@ -83,7 +99,7 @@ fn one_of_each() -> Vec<Event> {
         TransferRefusal::NotAVoter,
         TransferRefusal::UnderWay(NodeId(2)),
     ] {
-        events.push(Event::TransferRefused { to: NodeId(1), reason });
+        events.push(Event::Raft(raft::Event::TransferRefused { to: NodeId(1), reason }));
     }
     for reason in [
         TimerReason::Started,
@@ -93,7 +109,7 @@ fn one_of_each() -> Vec<Event> {
         TimerReason::SteppedDown,
         TimerReason::DiskHangs,
     ] {
-        events.push(Event::ElectionTimerSet { timeout: Span(212_000), reason });
+        events.push(Event::Raft(raft::Event::ElectionTimerSet { timeout: Span(212_000), reason }));
     }
     for reason in [
         FollowerReason::HigherTerm,
@@ -103,7 +119,7 @@ fn one_of_each() -> Vec<Event> {
         FollowerReason::DiskHangs,
     ] {
         for leader in [None, Some(NodeId(1))] {
-            events.push(Event::BecameFollower { term: Term(2), leader, reason });
+            events.push(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader, reason }));
         }
     }
     for refusal in [
@@ -126,17 +142,17 @@ fn one_of_each() -> Vec<Event> {
         IgnoreReason::TooLarge,
         IgnoreReason::PartialStore,
     ] {
-        events.push(Event::MessageIgnored { from: NodeId(1), reason });
+        events.push(Event::Raft(raft::Event::MessageIgnored { from: NodeId(1), reason }));
     }
     for (pre_vote, granted) in [(false, true), (false, false), (true, true), (true, false)] {
-        events.push(Event::VoteCounted {
+        events.push(Event::Raft(raft::Event::VoteCounted {
             pre_vote,
             term: Term(2),
             voter: NodeId(1),
             granted,
             granted_total: 2,
             needed: 3,
-        });
+        }));
     }
     let (index, base) = (LogIndex(9), LogIndex(4));
     for reason in [
@@ -145,30 +161,30 @@ fn one_of_each() -> Vec<Event> {
         SnapshotReason::Interval(Span(5)),
         SnapshotReason::ByHand,
     ] {
-        events.push(Event::SnapshotStarted { index, previous: base, reason });
+        events.push(Event::Raft(raft::Event::SnapshotStarted { index, previous: base, reason }));
     }
     for dropped in [0, 1, 2] {
-        events.push(Event::LogCompacted { snapshot: index, bytes: 80, base, dropped });
+        events.push(Event::Raft(raft::Event::LogCompacted { snapshot: index, bytes: 80, base, dropped }));
     }
     for commit in [base, index] {
-        events.push(Event::SnapshotNotNeeded { leader: NodeId(1), index, commit });
+        events.push(Event::Raft(raft::Event::SnapshotNotNeeded { leader: NodeId(1), index, commit }));
     }
     let (leader, follower, next) = (NodeId(1), NodeId(2), LogIndex(3));
     events.extend([
-        Event::FeederChosen { node: follower, feeder: Some(NodeId(3)) },
-        Event::FeederChosen { node: follower, feeder: None },
-        Event::ProjectionSent { edge: follower, index, bytes: 80 },
-        Event::SnapshotTransferStarted { follower, next, base, index, bytes: 80 },
-        Event::SnapshotTransferResumed { follower, index, offset: 40 },
-        Event::SnapshotTransferEnded { follower, index },
-        Event::SnapshotPartsDropped { leader, index: base, received: 40, by: Some(index) },
-        Event::SnapshotPartsDropped { leader, index: base, received: 40, by: None },
-        Event::SnapshotAccepted { leader, last: (index, Term(2)), bytes: 80, superseded: base },
-        Event::SnapshotRestored { index },
-        Event::MembershipActs { index, members: observed(NodeId(3)) },
-        Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)) },
-        Event::MembershipActs { index, members: observed(NODE) },
-        Event::ChangeRefused { reason: ChangeRefusal::Nonsense(Nonsense::IsObserver(NODE)) },
+        Event::Raft(raft::Event::FeederChosen { node: follower, feeder: Some(NodeId(3)) }),
+        Event::Raft(raft::Event::FeederChosen { node: follower, feeder: None }),
+        Event::Raft(raft::Event::ProjectionSent { edge: follower, index, bytes: 80 }),
+        Event::Raft(raft::Event::SnapshotTransferStarted { follower, next, base, index, bytes: 80 }),
+        Event::Raft(raft::Event::SnapshotTransferResumed { follower, index, offset: 40 }),
+        Event::Raft(raft::Event::SnapshotTransferEnded { follower, index }),
+        Event::Raft(raft::Event::SnapshotPartsDropped { leader, index: base, received: 40, by: Some(index) }),
+        Event::Raft(raft::Event::SnapshotPartsDropped { leader, index: base, received: 40, by: None }),
+        Event::Raft(raft::Event::SnapshotAccepted { leader, last: (index, Term(2)), bytes: 80, superseded: base }),
+        Event::Raft(raft::Event::SnapshotRestored { index }),
+        Event::Raft(raft::Event::MembershipActs { index, members: observed(NodeId(3)) }),
+        Event::Raft(raft::Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)) }),
+        Event::Raft(raft::Event::MembershipActs { index, members: observed(NODE) }),
+        Event::Raft(raft::Event::ChangeRefused { reason: ChangeRefusal::Nonsense(Nonsense::IsObserver(NODE)) }),
     ]);
     events
 }
@@ -219,11 +235,20 @@ fn a_vote_for_a_log_that_lags_is_not_called_up_to_date() {
 
 #[test]
 fn a_pre_vote_is_never_called_a_vote() {
-    let Event::VoteDecided { term, candidate, candidate_last, own_last, .. } = vote(None, (7, 1), (7, 1)) else {
+    let Event::Raft(raft::Event::VoteDecided { term, candidate, candidate_last, own_last, .. }) =
+        vote(None, (7, 1), (7, 1))
+    else {
         unreachable!("vote makes a vote")
     };
     for refusal in [None, Some(Refusal::LeaderAlive(NodeId(3)))] {
-        let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal };
+        let event = Event::Raft(raft::Event::VoteDecided {
+            pre_vote: true,
+            term,
+            candidate,
+            candidate_last,
+            own_last,
+            refusal,
+        });
         let why = explain(NODE, &event);
         assert!(why.sentence.starts_with("n4 would "), "{}", why.sentence);
         assert_eq!(why.paper, "thesis §9.6");
@@ -232,8 +257,10 @@ fn a_pre_vote_is_never_called_a_vote() {
 
 #[test]
 fn a_held_commit_names_both_terms_and_figure_8() {
-    let why =
-        explain(NODE, &Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) });
+    let why = explain(
+        NODE,
+        &Event::Raft(raft::Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) }),
+    );
     assert_eq!(
         why.sentence,
         "n4 does not commit up to index 2 although a quorum holds it: the entry is of term 2, and n4 leads term 4."
@@ -243,7 +270,9 @@ fn a_held_commit_names_both_terms_and_figure_8() {
 
 #[test]
 fn an_observer_is_told_that_it_proves_nothing_and_everybody_else_why_halves_agree() {
-    let why = |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer) });
+    let why = |observer| {
+        explain(NODE, &Event::Raft(raft::Event::MembershipActs { index: LogIndex(9), members: observed(observer) }))
+    };
     let own = why(NODE);
     assert_eq!(
         own.sentence,

@@ -10,7 +10,7 @@ use core::fmt::Display;
 
 use quorumscope_core::event::{Event, FollowerReason, TimerReason};
 use quorumscope_core::protocols::hybrid::rounds;
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::protocols::{hotstuff, pbft, raft};
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Span, Time};
 
@@ -65,7 +65,7 @@ pub fn why_changed<'a>(
     }
     let won = found.won?;
     let told = match &won.body {
-        Body::Noted(Event::BecameLeader { term, votes }) => {
+        Body::Noted(Event::Raft(raft::Event::BecameLeader { term, votes })) => {
             let (count, votes) = (words::votes(votes.len()), words::list(votes));
             let values: [(&str, &dyn Display); 3] = [("term", &term.0), ("count", &count), ("votes", &votes)];
             let sentence = found.by_election(before, now) + &fill(text::WON, &values);
@@ -80,7 +80,7 @@ pub fn why_changed<'a>(
 fn begins_to_lead(body: &Body, node: NodeId) -> bool {
     let Body::Noted(event) = body else { return false };
     match event {
-        Event::BecameLeader { .. } => true,
+        Event::Raft(raft::Event::BecameLeader { .. }) => true,
         Event::Pbft(pbft::Event::ViewEntered { primary: leader, .. })
         | Event::HotStuff(hotstuff::Event::ViewEntered { leader, .. })
         | Event::Rounds(rounds::Event::TermEntered { leader, .. }) => *leader == node,
@@ -110,17 +110,25 @@ impl<'a> Found<'a> {
     fn note(&mut self, record: &'a Record, event: &Event, before: NodeId, now: NodeId) {
         let of_now = record.node == Some(now);
         match event {
-            Event::BecameFollower { reason: FollowerReason::QuorumLost, .. } if record.node == Some(before) => {
+            Event::Raft(raft::Event::BecameFollower { reason: FollowerReason::QuorumLost, .. })
+                if record.node == Some(before) =>
+            {
                 self.suffered(text::QUORUM_LOST);
             }
-            Event::BecameFollower { reason: FollowerReason::Removed, .. } if record.node == Some(before) => {
+            Event::Raft(raft::Event::BecameFollower { reason: FollowerReason::Removed, .. })
+                if record.node == Some(before) =>
+            {
                 self.suffered(text::REMOVED);
             }
-            Event::BecameCandidate { .. } | Event::BecamePreCandidate { .. } if of_now && self.heard.is_none() => {
+            Event::Raft(raft::Event::BecameCandidate { .. }) | Event::Raft(raft::Event::BecamePreCandidate { .. })
+                if of_now && self.heard.is_none() =>
+            {
                 self.asked = Some(record);
             }
-            Event::TimeoutNowTaken { .. } if of_now && self.heard.is_none() => self.handed_over = true,
-            Event::ElectionTimerSet { reason: TimerReason::HeardLeader, .. } if of_now => {
+            Event::Raft(raft::Event::TimeoutNowTaken { .. }) if of_now && self.heard.is_none() => {
+                self.handed_over = true
+            }
+            Event::Raft(raft::Event::ElectionTimerSet { reason: TimerReason::HeardLeader, .. }) if of_now => {
                 self.heard = self.heard.or(Some(record.at));
             }
             // Whoever gave up first says why.

@@ -7,6 +7,7 @@
 //! Questions that a person asks of a node or an entry are in [`question`].
 //! Access is a closure, so that a timeline, a live source and a file serve alike.
 
+use quorumscope_core::protocols::raft;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
@@ -97,7 +98,7 @@ impl Explanation {
         self
     }
 
-    fn by(mut self, rules: &[quorumscope_core::protocols::raft::Rule]) -> Self {
+    fn by(mut self, rules: &[raft::Rule]) -> Self {
         self.rules.extend(rules.iter().map(|rule| rule.name()));
         self
     }
@@ -165,14 +166,14 @@ mod tests {
         let request =
             RequestVote { term: Term(2), last_log_index: LogIndex(5), last_log_term: Term(1), transfer: false };
         let message = AnyMessage::Raft(Message::RequestVote(request));
-        let decided = Event::VoteDecided {
+        let decided = Event::Raft(raft::Event::VoteDecided {
             pre_vote: false,
             term: Term(2),
             candidate: NodeId(5),
             candidate_last: (LogIndex(5), Term(1)),
             own_last: (LogIndex(7), Term(1)),
             refusal: Some(Refusal::LogBehind),
-        };
+        });
         vec![
             record(1, None, 5, Body::DeadlineReached),
             record(2, Some(1), 5, Body::Sent { to: NodeId(4), message, after: None }),

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft;
 use quorumscope_core::protocols::raft::{Message, Rule};
 use quorumscope_core::quorum::{Majority, QuorumSystem as _, majority};
 use quorumscope_core::record::{AnyMessage, Body, Record};
@@ -66,11 +67,12 @@ pub fn why_vote<'a>(
                 left.insert(*message);
             }
             Body::Sent { .. } if answer_to(record, voter).is_some() => answers.push(record),
-            Body::Noted(Event::VoteDecided { pre_vote: false, candidate: asked, term: of, .. })
-                if decided.is_none()
-                    && record.node == Some(voter)
-                    && candidate.is_none_or(|candidate| candidate == *asked)
-                    && term.is_none_or(|term| term == *of) =>
+            Body::Noted(Event::Raft(raft::Event::VoteDecided {
+                pre_vote: false, candidate: asked, term: of, ..
+            })) if decided.is_none()
+                && record.node == Some(voter)
+                && candidate.is_none_or(|candidate| candidate == *asked)
+                && term.is_none_or(|term| term == *of) =>
             {
                 decided = Some((record, *asked));
             }
@@ -82,7 +84,7 @@ pub fn why_vote<'a>(
     let answer = answers.iter().find(|record| vote.cause.is_some() && record.cause == vote.cause);
     if let Some((record, (to, after))) = answer.and_then(|record| Some((record, answer_to(record, voter)?)))
         && to == asked
-        && matches!(&vote.body, Body::Noted(Event::VoteDecided { refusal: None, .. }))
+        && matches!(&vote.body, Body::Noted(Event::Raft(raft::Event::VoteDecided { refusal: None, .. })))
     {
         let template = match after {
             None => text::ANSWER_AT_ONCE,

@@ -25,14 +25,14 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
 }
 
 fn vote(candidate: u32, term: u64, pre_vote: bool, refusal: Option<Refusal>) -> Body {
-    Body::Noted(Event::VoteDecided {
+    Body::Noted(Event::Raft(raft::Event::VoteDecided {
         pre_vote,
         term: Term(term),
         candidate: NodeId(candidate),
         candidate_last: (LogIndex(7), Term(1)),
         own_last: (LogIndex(7), Term(1)),
         refusal,
-    })
+    }))
 }
 
 #[test]

@@ -9,7 +9,7 @@
 
 use quorumscope_core::event::Event;
 use quorumscope_core::protocols::hybrid::{self, Phase, rounds};
-use quorumscope_core::protocols::{hotstuff, pbft};
+use quorumscope_core::protocols::{hotstuff, pbft, raft};
 use quorumscope_core::record::{Body, Detail, Record, Role};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId};
@@ -75,7 +75,7 @@ fn of_part<'a>(newest_first: impl Iterator<Item = &'a Record>, view: &View, node
     let mut latest = None;
     for record in newest_first {
         let says = match &record.body {
-            Body::Noted(Event::MembershipActs { members, .. }) => Part::of(node, members) == part,
+            Body::Noted(Event::Raft(raft::Event::MembershipActs { members, .. })) => Part::of(node, members) == part,
             Body::Noted(Event::Epoch(epoch::Event::Begun { voters, .. })) => !voters.contains(&node),
             Body::Began(began) if view.may_lie() => !began.voters.contains(&node),
             _ => {
@@ -160,10 +160,10 @@ fn makes(event: &Event, phase: Option<Phase>) -> Makes {
     let in_rounds = phase != Some(Phase::Bft);
     let in_pbft = phase != Some(Phase::Rounds);
     match event {
-        Event::BecameFollower { .. }
-        | Event::BecamePreCandidate { .. }
-        | Event::BecameCandidate { .. }
-        | Event::BecameLeader { .. }
+        Event::Raft(raft::Event::BecameFollower { .. })
+        | Event::Raft(raft::Event::BecamePreCandidate { .. })
+        | Event::Raft(raft::Event::BecameCandidate { .. })
+        | Event::Raft(raft::Event::BecameLeader { .. })
         | Event::HotStuff(hotstuff::Event::ViewEntered { .. })
         | Event::Epoch(epoch::Event::Begun { .. })
         | Event::Hybrid(
@@ -173,7 +173,7 @@ fn makes(event: &Event, phase: Option<Phase>) -> Makes {
         Event::Rounds(rounds::Event::TermAdopted { .. } | rounds::Event::TermEntered { .. }) if in_rounds => {
             Makes::Role
         }
-        Event::Recovered { .. } => Makes::Start,
+        Event::Raft(raft::Event::Recovered { .. }) => Makes::Start,
         Event::Pbft(pbft::Event::Recovered { .. }) if in_pbft => Makes::Start,
         Event::Rounds(rounds::Event::Recovered { .. }) if in_rounds => Makes::Start,
         _ => Makes::Nothing,

@@ -43,9 +43,10 @@ fn asked(records: &[Record], view: &View, node: u32) -> Option<u64> {
 
 #[test]
 fn the_latest_change_of_role_answers_and_a_crash_ends_it() {
-    let leader = Body::Noted(Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] });
+    let leader =
+        Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let reason = FollowerReason::HigherTerm;
-    let follower = Body::Noted(Event::BecameFollower { term: Term(2), leader: None, reason });
+    let follower = Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: None, reason }));
     let records = [record(1, 1, leader), record(2, 1, follower), record(3, 2, Body::Crashed { survived: None })];
     let mut view = view(3, &[1, 2, 3]);
     assert_eq!(asked(&records[..1], &view, 1), Some(1));
@@ -57,7 +58,8 @@ fn the_latest_change_of_role_answers_and_a_crash_ends_it() {
 
 #[test]
 fn a_pause_answers_until_it_is_over() {
-    let leader = Body::Noted(Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] });
+    let leader =
+        Body::Noted(Event::Raft(raft::Event::BecameLeader { term: Term(1), votes: vec![NodeId(1), NodeId(2)] }));
     let records = [record(1, 1, leader), record(2, 1, Body::Paused), record(3, 1, Body::Resumed)];
     let mut view = view(2, &[1, 2]);
     assert_eq!((asked(&records[..1], &view, 1), asked(&records, &view, 1)), (Some(1), Some(1)));
@@ -66,7 +68,7 @@ fn a_pause_answers_until_it_is_over() {
 }
 
 fn acts(index: u64, members: &Membership) -> Body {
-    Body::Noted(Event::MembershipActs { index: LogIndex(index), members: members.clone() })
+    Body::Noted(Event::Raft(raft::Event::MembershipActs { index: LogIndex(index), members: members.clone() }))
 }
 
 /// A view in which this configuration acts at the first node, which leads.
@@ -91,7 +93,8 @@ fn whoever_has_no_vote_is_what_the_first_such_configuration_made_of_it() {
     let edge = Membership { edges: vec![Edge::new(NodeId(4), [7])], ..spare.clone() };
     let wider = Membership { observers: vec![NodeId(3)], ..edge.clone() };
     let reason = FollowerReason::LeaderOfThisTerm;
-    let follows = Body::Noted(Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason });
+    let follows =
+        Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
     let bodies = [acts(0, &spare), follows.clone(), acts(5, &edge), follows.clone(), acts(8, &wider), follows];
     let mut records: Vec<Record> = (1..).zip(bodies).map(|(sequence, body)| record(sequence, 4, body)).collect();
     let (made_so, sentence) = answered(&records, &view_with(4, &wider), 4).expect("it is told");
@@ -114,7 +117,8 @@ fn whoever_was_removed_and_never_heard_of_it_is_no_member_by_what_others_act_on(
     let before = Membership { voters: vec![NodeId(1), NodeId(2), NodeId(3)], ..Membership::default() };
     let after = Membership { voters: vec![NodeId(1), NodeId(2)], ..Membership::default() };
     let reason = FollowerReason::LeaderOfThisTerm;
-    let follows = Body::Noted(Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason });
+    let follows =
+        Body::Noted(Event::Raft(raft::Event::BecameFollower { term: Term(2), leader: Some(NodeId(1)), reason }));
     let acts_again = acts(0, &before);
     let bodies = [(3, acts(0, &before)), (1, acts(4, &after)), (2, acts(4, &after)), (3, follows), (3, acts_again)];
     let records: Vec<Record> = (1..).zip(bodies).map(|(sequence, (node, body))| record(sequence, node, body)).collect();

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::{HardState, Message};
+use super::super::{Event, HardState, Message};
 use super::cluster::{Happening, State, World, ms};
-use crate::event::Event as AnyEvent;
 use crate::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol as _};
 use crate::quorum;
+use crate::replica::Note;
 use crate::replica::testing::CLUSTER;
 use crate::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Span};
 
@@ -95,7 +95,7 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, node: NodeId, effect: Effect<Message, HardState>) {
+    fn carry_out(&mut self, node: NodeId, effect: Effect<Message, HardState, Note<Event>>) {
         let disk = self.rng.span(self.weather.disk);
         let Some(member) = self.nodes.get_mut(&node) else { return };
         match effect {
@@ -123,8 +123,8 @@ impl World {
                 self.step(node, Input::Applied { through: index, results: Vec::new() });
             }
             Effect::Answer { client, number, outcome } => self.answered(client, number, outcome),
-            Effect::Note(AnyEvent::HotStuff(event)) => member.events.push(event),
-            Effect::Note(AnyEvent::Epoch(event)) => member.of_epochs.push(event),
+            Effect::Note(Note::Own(event)) => member.events.push(event),
+            Effect::Note(Note::Epoch(event)) => member.of_epochs.push(event),
             Effect::Broken(fact) => member.broken = Some(fact),
             Effect::Note(_) | Effect::Project { .. } | Effect::Read { .. } | Effect::AnswerOperator(_) => {}
         }

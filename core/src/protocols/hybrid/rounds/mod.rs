@@ -67,7 +67,7 @@ use crate::protocol::{self, Input, Outcome};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::pbft::Config;
 use crate::quorum::Byzantine;
-use crate::replica::{Bundle, Checkpoints, Pool, Transfer};
+use crate::replica::{Bundle, Checkpoints, Note, Pool, Transfer};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket, Wall};
 pub(in crate::protocols::hybrid) use catch_up::Pace;
@@ -80,7 +80,7 @@ use replicate::Tally;
 use terms::Ballots;
 use timers::Timers;
 
-type Effects = protocol::Effects<Message, HardState>;
+pub(super) type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
 /// Most links in one answer.
 const PER_ANSWER: usize = 64;
@@ -385,8 +385,8 @@ impl<R: Rules> Rounds<R> {
     }
 }
 
-impl From<Event> for crate::event::Event {
+impl From<Event> for Note<Event> {
     fn from(event: Event) -> Self {
-        Self::Rounds(event)
+        Self::Own(event)
     }
 }

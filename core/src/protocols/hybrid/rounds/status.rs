@@ -11,7 +11,7 @@ use super::Rounds;
 use super::link::{Link, Mark};
 use crate::crypto::Hash256;
 use crate::few;
-use crate::record::{Role, Timer, TimerKind};
+use crate::protocol::{Role, Timer, TimerKind};
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 

@@ -21,14 +21,14 @@ impl<S: Subject> Cluster<S> {
     }
 
     /// Carries out what a replica has asked for.
-    pub(crate) fn take(&mut self, node: NodeId, mut out: Effects<S::Message, S::Hard>) {
+    pub(crate) fn take(&mut self, node: NodeId, mut out: Effects<S::Message, S::Hard, S::Event>) {
         for effect in out.drain() {
             self.carry_out(node, effect);
         }
         self.plan_wake(node);
     }
 
-    fn carry_out(&mut self, node: NodeId, effect: Effect<S::Message, S::Hard>) {
+    fn carry_out(&mut self, node: NodeId, effect: Effect<S::Message, S::Hard, S::Event>) {
         let member = self.nodes.get_mut(&node).expect("a member");
         match effect {
             Effect::Send { to, message, after } => match after.filter(|ticket| ticket.sequence > member.durable) {
@@ -60,6 +60,7 @@ impl<S: Subject> Cluster<S> {
             Effect::Answer { client, number, outcome } => self.answer(client, number, outcome),
             Effect::Broken(fact) => member.broken = Some(fact),
             Effect::Note(event) => {
+                let event = event.into();
                 let kind = match &event {
                     Event::Rounds(event) => format!("{event:?}"),
                     event => format!("{event:?}"),

@@ -30,10 +30,16 @@ pub(crate) trait Subject: Clone {
     type Message: Clone + Debug;
     type Hard: Hard + Debug;
     type Config: Clone;
+    type Event: Into<Event>;
 
     fn config(settings: Settings, rules: Switches) -> Self::Config;
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, now: Now) -> Self;
-    fn step(&mut self, now: Now, input: Input<Self::Message>, out: &mut Effects<Self::Message, Self::Hard>);
+    fn step(
+        &mut self,
+        now: Now,
+        input: Input<Self::Message>,
+        out: &mut Effects<Self::Message, Self::Hard, Self::Event>,
+    );
     fn next_deadline(&self) -> Option<Mono>;
     fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<Claim>);
     fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>);

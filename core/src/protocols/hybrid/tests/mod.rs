@@ -33,6 +33,7 @@ fn said_in_pbft(instance: u64, message: &pbft::Message) -> Option<(Vec<u64>, Has
 impl Subject for Hybrid<Switches> {
     type Message = Message;
     type Hard = HardState;
+    type Event = crate::replica::Note<super::PartEvent>;
     type Config = Config<Switches>;
 
     fn config(settings: pbft::Settings, rules: Switches) -> Self::Config {
@@ -44,7 +45,7 @@ impl Subject for Hybrid<Switches> {
         Self::recover(config, node, image, now)
     }
 
-    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState>) {
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState, Self::Event>) {
         self.step(now, input, out);
     }
 

@@ -2,10 +2,9 @@
 
 use super::switching::{all_in_bft, convict};
 use super::{Cluster, Hybrid};
-use crate::protocol::Protocol as _;
+use crate::protocol::{Protocol as _, Role};
 use crate::protocols::hybrid::testing::{CALM, ROUGH, n};
 use crate::protocols::hybrid::{Event, Phase, StopReason, threat};
-use crate::record::{Detail, Role};
 use crate::rules::Switches;
 use crate::types::{Mono, NodeId, Term};
 
@@ -62,7 +61,7 @@ fn a_status_shows_phase_and_threat_and_one_node_leads_in_each_phase() {
     for (cluster, phase, threat) in
         [(&calm, Phase::Rounds, threat::Level::None), (&cluster, Phase::Bft, threat::Level::Critical)]
     {
-        let Some(Detail::Hybrid(shown)) = replica(cluster, 2).status().detail.map(|detail| *detail) else {
+        let Some(shown) = replica(cluster, 2).status().detail.map(|detail| *detail) else {
             panic!("a part of its own")
         };
         assert_eq!(

@@ -6,7 +6,7 @@ use super::cluster::{Cluster, Happening};
 use crate::crypto::Hash256;
 use crate::entry::EntryKind;
 use crate::protocol::{Applied, Effect, Effects, Input, Protocol as _};
-use crate::protocols::pbft::{HardState, Message};
+use crate::protocols::pbft::Message;
 use crate::types::{LogIndex, Mono, NodeId, Now, Term, Wall};
 
 impl Cluster {
@@ -50,7 +50,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn carry_out(&mut self, node: NodeId, effect: Effect<Message, HardState>) {
+    pub(super) fn carry_out(&mut self, node: NodeId, effect: crate::protocol::EffectOf<crate::protocols::pbft::Pbft>) {
         let member = self.nodes.get_mut(&node).expect("a member");
         match effect {
             Effect::Send { to, message, after } => match after.filter(|ticket| ticket.sequence > member.durable) {
@@ -81,7 +81,7 @@ impl Cluster {
             }
             Effect::Answer { client, number, outcome } => self.answer(client, number, outcome),
             Effect::Broken(fact) => member.broken = Some(fact),
-            Effect::Note(crate::event::Event::Pbft(event)) => {
+            Effect::Note(crate::replica::Note::Own(event)) => {
                 let kind = format!("{event:?}");
                 self.seen.insert(kind.split([' ', '{']).next().unwrap_or_default().to_owned());
                 member.events.push(event);

@@ -7,7 +7,7 @@ use super::cluster::{Cluster, n, settings};
 use crate::crypto::{Identity, Signature, Signer, Statement};
 use crate::membership::Membership;
 use crate::protocol::{Effect, Effects, Input, Outcome, Protocol as _};
-use crate::protocols::pbft::{Event, HardState, Message, Pbft, Phase};
+use crate::protocols::pbft::{Event, HardState, Pbft, Phase};
 use crate::replica::Signers;
 use crate::replica::testing::{TestSigner, bundle};
 use crate::rules::Switches;
@@ -157,7 +157,7 @@ fn an_executor_without_a_store_needs_no_reports() {
     let mut replica = Pbft::recover(&config, n(1), &image, 0, now);
     let mut answered = Vec::new();
     for number in 1..=9 {
-        let mut out = Effects::<Message, HardState>::in_memory();
+        let mut out = Effects::in_memory();
         replica.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), &mut out);
         let effects: Vec<_> = out.drain().collect();
         assert!(!effects.iter().any(|effect| matches!(effect, Effect::Write(_) | Effect::Broken(_))));

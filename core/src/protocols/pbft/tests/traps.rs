@@ -150,7 +150,7 @@ impl Alone {
         let mut out = Effects::listening();
         self.replica.step(self.now, Input::Receive { from: n(from), message }, &mut out);
         let events = out.drain().filter_map(|effect| match effect {
-            Effect::Note(crate::event::Event::Pbft(event)) => Some(event),
+            Effect::Note(crate::replica::Note::Own(event)) => Some(event),
             _ => None,
         });
         events.collect()

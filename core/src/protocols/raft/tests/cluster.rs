@@ -6,12 +6,10 @@ use bytes::Bytes;
 
 use crate::edge::Edge;
 use crate::entry::{Class, Proposal, Tags};
-use crate::event::Event;
 use crate::machine::session::Payload;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Applied, Effect, Effects, Input, OperatorAnswer, Outcome, Protocol, ReadHow, ReadRequest};
-use crate::protocols::raft::{Config, HardState, Message, Raft, Rule, Switches};
-use crate::record::Role;
+use crate::protocol::{Applied, Effect, Effects, Input, OperatorAnswer, Outcome, Protocol, ReadHow, ReadRequest, Role};
+use crate::protocols::raft::{Config, Event, HardState, Message, Raft, Rule, Switches};
 use crate::storage::{DiskImage, Write};
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall,

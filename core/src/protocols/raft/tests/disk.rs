@@ -1,9 +1,8 @@
 //! Leaders whose disk hangs: leadership is tied to a disk that works.
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, FollowerReason, Refusal};
-use crate::protocols::raft::{Message, Rule};
-use crate::record::Role;
+use crate::protocol::Role;
+use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, Rule};
 use crate::types::Span;
 
 /// n1 leads, its disk stops, and a client writes.

@@ -2,10 +2,8 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::Class;
-use crate::event::Event;
-use crate::protocol::Outcome;
-use crate::protocols::raft::Rule;
-use crate::record::Role;
+use crate::protocol::{Outcome, Role};
+use crate::protocols::raft::{Event, Rule};
 use crate::types::{LogIndex, RequestNumber, Term};
 
 fn led() -> Cluster {

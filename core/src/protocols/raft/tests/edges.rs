@@ -2,11 +2,9 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
-use crate::event::{ChangeRefusal, Event, IgnoreReason};
 use crate::membership::Nonsense;
-use crate::protocol::ReadHow;
-use crate::protocols::raft::{AppendEntries, Config, Message, Rule, Switches};
-use crate::record::Role;
+use crate::protocol::{ChangeRefusal, ReadHow, Role};
+use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
 use crate::types::{LogIndex, Term};
 
 /// n1 leads three voters, and n4 holds range 7. n5 belongs to nothing yet.

@@ -1,10 +1,8 @@
 //! Elections: Raft paper §5.1, §5.2, §5.4.1; thesis §9.6.
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, Refusal};
-use crate::protocol::Protocol;
-use crate::protocols::raft::{Message, RequestVote, RequestVoteReply, Rule};
-use crate::record::Role;
+use crate::protocol::{Protocol, Role};
+use crate::protocols::raft::{Event, Message, Refusal, RequestVote, RequestVoteReply, Rule};
 use crate::types::{LogIndex, Span, Term};
 
 fn request(term: u64, index: u64, last_term: u64) -> Message {

@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
-use crate::event::{ChangeRefusal, Event, IgnoreReason};
-use crate::protocols::raft::{AppendEntries, Config, Message, Relay, Rule, Switches};
+use crate::protocol::ChangeRefusal;
+use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Relay, Rule, Switches};
 use crate::snapshot::Base;
 use crate::types::{LogIndex, Span, Term};
 

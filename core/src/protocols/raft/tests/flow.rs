@@ -4,10 +4,8 @@
 use proptest::prelude::*;
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, Limit};
-use crate::protocol::{Input, Outcome, Protocol as _};
-use crate::protocols::raft::{AppendEntries, Message};
-use crate::record::Role;
+use crate::protocol::{Input, Outcome, Protocol as _, Role};
+use crate::protocols::raft::{AppendEntries, Event, Limit, Message};
 use crate::types::{NodeId, RequestNumber};
 
 const FAR: u32 = 1 << 20;

@@ -9,9 +9,8 @@ use bytes::Bytes;
 
 use crate::entry::{Class, Proposal, Tags};
 use crate::membership::Membership;
-use crate::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol, ReadHow, ReadRequest};
+use crate::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol, ReadHow, ReadRequest, Role, Status};
 use crate::protocols::raft::{Config, HardState, Message, Raft, Snapshots, Switches};
-use crate::record::{NodeStatus, Role};
 use crate::rng::Rng;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Wall};
@@ -81,7 +80,7 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, position: usize, out: &mut Effects<Message, HardState>) -> Vec<Report> {
+    fn carry_out(&mut self, position: usize, out: &mut crate::protocol::EffectsOf<Raft>) -> Vec<Report> {
         let Self { nodes, mail, executor, .. } = self;
         let reports_all = *executor == Executor::Reports;
         let node = &mut nodes[position];
@@ -179,7 +178,7 @@ impl World {
         }
     }
 
-    fn looks(&self) -> Vec<(NodeStatus, LogIndex, u64, usize, usize)> {
+    fn looks(&self) -> Vec<(Status<std::convert::Infallible>, LogIndex, u64, usize, usize)> {
         let look = |node: &Node| {
             let snapshot = node.raft.snapshot().map_or(0, |snapshot| snapshot.meta.index.0);
             (node.raft.status(), node.applied, snapshot, node.answers.len(), node.reads.len())

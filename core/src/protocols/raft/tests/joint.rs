@@ -1,10 +1,8 @@
 //! Joint configurations that are not settled yet (Raft paper §6), and members that a snapshot brings.
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, FollowerReason};
-use crate::protocol::Protocol as _;
-use crate::protocols::raft::{Message, Rule};
-use crate::record::Role;
+use crate::protocol::{Protocol as _, Role};
+use crate::protocols::raft::{Event, FollowerReason, Message, Rule};
 use crate::types::{LogIndex, Span};
 
 const NONE: [u32; 0] = [];

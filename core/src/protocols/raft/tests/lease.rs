@@ -1,10 +1,8 @@
 //! Check-quorum and leases: thesis §4.2.3, §6.2, §6.4.1.
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, FollowerReason, Refusal};
-use crate::protocol::{Outcome, ReadHow};
-use crate::protocols::raft::{Message, RequestVote, RequestVoteReply, Rule};
-use crate::record::Role;
+use crate::protocol::{Outcome, ReadHow, Role};
+use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, RequestVote, RequestVoteReply, Rule};
 use crate::types::{LogIndex, Span, Term};
 
 fn request(term: u64, transfer: bool) -> Message {

@@ -1,11 +1,9 @@
 //! Claims about changes of members: Raft paper §6, thesis chapter 4.
 
 use super::cluster::{Cluster, n};
-use crate::event::{ChangeRefusal, Event, FollowerReason};
 use crate::membership::Nonsense;
-use crate::protocol::Protocol as _;
-use crate::protocols::raft::{Config, Message, Rule, Switches};
-use crate::record::Role;
+use crate::protocol::{ChangeRefusal, Protocol as _, Role};
+use crate::protocols::raft::{Config, Event, FollowerReason, Message, Rule, Switches};
 use crate::types::LogIndex;
 
 const NONE: [u32; 0] = [];

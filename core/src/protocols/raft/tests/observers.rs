@@ -1,11 +1,9 @@
 //! Claims about observers: they read for many, and slow nobody.
 
 use super::cluster::{Cluster, n};
-use crate::event::{ChangeRefusal, Event, IgnoreReason};
 use crate::membership::Nonsense;
-use crate::protocol::{Protocol as _, ReadHow};
-use crate::protocols::raft::{Config, Message, Rule, Switches, TimeoutNow};
-use crate::record::Role;
+use crate::protocol::{ChangeRefusal, Protocol as _, ReadHow, Role};
+use crate::protocols::raft::{Config, Event, IgnoreReason, Message, Rule, Switches, TimeoutNow};
 use crate::types::{Span, Term};
 
 /// n1 leads three voters, and n4 and n5 observe.

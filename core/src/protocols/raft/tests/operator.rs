@@ -1,10 +1,9 @@
 //! What an operator is told of changes of members (Raft paper §6, thesis chapter 4) and transfers (thesis §3.10).
 
 use super::cluster::{Cluster, n};
-use crate::event::{ChangeFate, ChangeRefusal, Event, TransferRefusal};
 use crate::membership::MembershipChange;
-use crate::protocol::{Input, OperatorAnswer};
-use crate::record::Role;
+use crate::protocol::{ChangeFate, ChangeRefusal, Input, OperatorAnswer, Role, TransferRefusal};
+use crate::protocols::raft::Event;
 use crate::types::{LogIndex, Term};
 
 const NONE: [u32; 0] = [];

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use super::super::testing::entry;
 use super::cluster::Cluster;
-use crate::protocol::Protocol as _;
+use crate::protocol::{Protocol as _, Role};
 use crate::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallOutcome, InstallSnapshotReply, Message, RequestVote,
     RequestVoteReply,
 };
-use crate::record::Role;
 use crate::types::{LogIndex, Span, Term};
 
 fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)]) -> Message {

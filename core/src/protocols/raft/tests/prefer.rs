@@ -1,10 +1,8 @@
 //! Leader preference by zone: who hands over, to whom, and when not.
 
 use super::cluster::{Cluster, Envelope, n};
-use crate::event::Event;
-use crate::protocol::Outcome;
-use crate::protocols::raft::{Message, Rule};
-use crate::record::Role;
+use crate::protocol::{Outcome, Role};
+use crate::protocols::raft::{Event, Message, Rule};
 use crate::types::Span;
 
 /// Heartbeats of 50 ms until four of the longest election timeouts of 300 ms are over, and one more.

@@ -1,10 +1,8 @@
 //! Reads beside the log: thesis §6.4.
 
 use super::cluster::{Cluster, n};
-use crate::event::Event;
-use crate::protocol::{Input, Outcome, Protocol as _, ReadHow, ReadRequest};
-use crate::protocols::raft::{Message, ReadIndexReply, ReadToken, Rule};
-use crate::record::Role;
+use crate::protocol::{Input, Outcome, Protocol as _, ReadHow, ReadRequest, Role};
+use crate::protocols::raft::{Event, Message, ReadIndexReply, ReadToken, Rule};
 use crate::types::{ClientId, Incarnation, LogIndex, RequestNumber, Span, Term};
 
 fn led() -> Cluster {

@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use super::super::testing::entry;
 use super::cluster::{Cluster, n};
-use crate::event::Event;
-use crate::protocol::Outcome;
-use crate::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, Rule};
-use crate::record::Role;
+use crate::protocol::{Outcome, Role};
+use crate::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Event, Message, Rule};
 use crate::types::{LogIndex, RequestNumber, Term};
 
 fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)], commit: u64) -> Message {

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, IgnoreReason, SnapshotReason};
 use crate::membership::Membership;
-use crate::protocol::{Input, Protocol as _};
-use crate::protocols::raft::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message, Rule};
-use crate::record::Role;
+use crate::protocol::{Input, Protocol as _, Role};
+use crate::protocols::raft::{
+    Event, IgnoreReason, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message, Rule, SnapshotReason,
+};
 use crate::rng::Rng;
 use crate::snapshot::{Base, SnapshotMeta};
 use crate::types::{Digest, LogIndex, NodeId, Span, Term, Wall};

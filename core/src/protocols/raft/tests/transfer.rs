@@ -1,10 +1,8 @@
 //! Leadership transfer: thesis §3.10.
 
 use super::cluster::{Cluster, n};
-use crate::event::{Event, TransferRefusal};
-use crate::protocol::{Outcome, ReadHow};
-use crate::protocols::raft::{Message, Rule, TimeoutNow};
-use crate::record::Role;
+use crate::protocol::{Outcome, ReadHow, Role, TransferRefusal};
+use crate::protocols::raft::{Event, Message, Rule, TimeoutNow};
 use crate::types::Term;
 
 fn led() -> Cluster {

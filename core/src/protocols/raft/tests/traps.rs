@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use super::super::testing::entry;
 use super::cluster::{Cluster, n};
-use crate::event::{Event, Refusal};
-use crate::protocol::Protocol as _;
-use crate::protocols::raft::{AppendEntries, Message, RequestVote, Rule};
-use crate::record::Role;
+use crate::protocol::{Protocol as _, Role};
+use crate::protocols::raft::{AppendEntries, Event, Message, Refusal, RequestVote, Rule};
 use crate::rng::Rng;
 use crate::types::{LogIndex, Term};
 

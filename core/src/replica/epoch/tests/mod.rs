@@ -15,7 +15,7 @@ use std::sync::Arc;
 use super::{Epochs, Event, Instance, Request};
 use crate::crypto::{Claim, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Effects, Input, Protocol};
+use crate::protocol::{EffectsOf, Input, Protocol};
 use crate::protocols::hotstuff::{self, HotStuff};
 use crate::protocols::hybrid::testing::{self, Subject, n, settings, test_config};
 use crate::protocols::hybrid::{self, Hybrid, threat};
@@ -28,7 +28,7 @@ use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, Mono, NodeId, Now, RequestNumber, Span};
 
 /// A protocol whose epochs are under test.
-pub(crate) trait Case: Instance {
+pub(crate) trait Case: Instance + crate::record::Recordable {
     fn config(settings: pbft::Settings, rules: Switches) -> Self::Config;
     /// How often a request may stand in the order around a change: what is ordered again sessions execute once.
     const ORDERED_AT_MOST: usize = 1;
@@ -39,6 +39,7 @@ pub(crate) trait Case: Instance {
 impl<P: Case> Subject for Epochs<P> {
     type Message = P::Message;
     type Hard = P::Hard;
+    type Event = P::Event;
     type Config = P::Config;
 
     fn config(settings: pbft::Settings, rules: Switches) -> P::Config {
@@ -49,7 +50,7 @@ impl<P: Case> Subject for Epochs<P> {
         <Self as Protocol>::recover(config, node, image, 7, now)
     }
 
-    fn step(&mut self, now: Now, input: Input<P::Message>, out: &mut Effects<P::Message, P::Hard>) {
+    fn step(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         Protocol::step(self, now, input, out);
     }
 

@@ -22,6 +22,7 @@ type Cluster = testing::Cluster<Rounds<Switches>>;
 impl Subject for Rounds<Switches> {
     type Message = Message;
     type Hard = HardState;
+    type Event = crate::replica::Note<super::Event>;
     type Config = Config<Switches>;
 
     fn config(settings: Settings, rules: Switches) -> Self::Config {
@@ -32,7 +33,7 @@ impl Subject for Rounds<Switches> {
         Self::recover(config, node, image, now)
     }
 
-    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState>) {
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState, Self::Event>) {
         self.step(now, input, out);
     }
 

@@ -1,18 +1,10 @@
 //! What may an observer know of a node?
 //!
-//! `NodeStatus` is recorded after each step that changed it; `NodeState` is the
-//! whole of a node, for whoever missed what came before. Nothing here decides
-//! anything. Read `record` for when they are published.
-
-use std::sync::Arc;
+//! An executor records the [`Status`] after each step that changes it. No decision depends on it.
 
 use serde::{Deserialize, Serialize};
 
-use super::AnyHard;
-use crate::protocols::{hotstuff, hybrid, pbft};
-use crate::replica::evidence::Conviction;
-use crate::snapshot::{Base, SnapshotMeta};
-use crate::types::{Incarnation, LogIndex, Mono, NodeId, Term};
+use crate::types::{LogIndex, Mono, NodeId, Term};
 
 /// What a node does in the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -35,8 +27,8 @@ pub enum Role {
 }
 
 /// What an observer may know of a node apart from its log and hard state.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct NodeStatus {
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Status<D> {
     /// What it does.
     pub role: Role,
     /// Its term or view.
@@ -58,30 +50,34 @@ pub struct NodeStatus {
     /// A leader's knowledge of its followers; sorted by node.
     pub progress: Vec<Progress>,
     /// What only nodes of its protocol have.
-    #[serde(default)]
-    pub detail: Option<Box<Detail>>,
+    #[serde(default = "Option::default")]
+    pub detail: Option<Box<D>>,
 }
 
-/// What nodes of one protocol show.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Detail {
-    /// A PBFT replica.
-    Pbft(pbft::Replica),
-    /// A HotStuff replica.
-    HotStuff(hotstuff::Replica),
-    /// A replica of the hybrid.
-    Hybrid(hybrid::Replica),
-}
-
-impl Detail {
-    /// Whom the cluster has convicted of lies, as far as this node has applied that.
-    #[must_use]
-    pub fn convictions(&self) -> &[Conviction] {
-        match self {
-            Self::Pbft(replica) => &replica.convictions,
-            Self::HotStuff(replica) => &replica.convictions,
-            Self::Hybrid(replica) => &replica.convictions,
+impl<D> Default for Status<D> {
+    fn default() -> Self {
+        Self {
+            role: Role::Follower,
+            term: Term(0),
+            voted_for: None,
+            leader: None,
+            commit: LogIndex::ZERO,
+            applied: LogIndex::ZERO,
+            durable: LogIndex::ZERO,
+            timer: None,
+            votes: Vec::new(),
+            progress: Vec::new(),
+            detail: None,
         }
+    }
+}
+
+impl<D> Status<D> {
+    /// The same status with its detail converted.
+    pub fn map<T>(self, convert: impl FnOnce(D) -> T) -> Status<T> {
+        let Self { role, term, voted_for, leader, commit, applied, durable, timer, votes, progress, detail } = self;
+        let detail = detail.map(|detail| Box::new(convert(*detail)));
+        Status { role, term, voted_for, leader, commit, applied, durable, timer, votes, progress, detail }
     }
 }
 
@@ -134,28 +130,4 @@ pub struct Transfer {
     pub offset: u64,
     /// Length of the whole, in bytes.
     pub total: u64,
-}
-
-/// The whole of a node, for resynchronization.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeState {
-    /// How often it has started.
-    pub incarnation: Incarnation,
-    /// Whether it runs.
-    pub up: bool,
-    /// What an observer may know.
-    pub status: NodeStatus,
-    /// Hard state.
-    pub hard: AnyHard,
-    /// Its volatile log, after `base`.
-    pub log: Vec<Arc<crate::entry::Entry>>,
-    /// The last entry that was compacted away.
-    #[serde(default)]
-    pub base: Base,
-    /// What its newest snapshot stands for.
-    #[serde(default)]
-    pub snapshot: Option<SnapshotMeta>,
-    /// Whether its store was never formatted, or was lost.
-    #[serde(default)]
-    pub new_disk: bool,
 }

@@ -1,0 +1,101 @@
+//! Which rules exist?
+//!
+//! One table joins the rules of all protocols, of sessions and of epochs. The compiler checks their numbers.
+
+use core::fmt;
+
+use crate::rules::{Definition, Rule, RuleKind, Rules as _, Switches};
+
+macro_rules! groups {
+    ($($variant:ident $module:ident,)+) => {
+        &[$(super::$module::rules::RULES,)+ crate::machine::rules::RULES, crate::replica::epoch::rules::RULES]
+    };
+}
+
+const GROUPS: &[&[Definition]] = crate::with_protocols!(groups);
+
+const COUNT: usize = {
+    let (mut count, mut group) = (0, 0);
+    while group < GROUPS.len() {
+        count += GROUPS[group].len();
+        group += 1;
+    }
+    assert!(count <= 128, "`Switches` has one bit for each rule");
+    count
+};
+
+/// Name and kind of each rule, by number.
+static TABLE: [(&str, RuleKind); COUNT] = {
+    let mut table = [("", RuleKind::Safety); COUNT];
+    let mut groups = GROUPS;
+    while let [group, other_groups @ ..] = groups {
+        let mut rules = *group;
+        while let [(Rule(number), name, kind, _), other_rules @ ..] = rules {
+            assert!((*number as usize) < COUNT, "the numbers of the rules have a gap");
+            assert!(table[*number as usize].0.is_empty(), "two rules have the same number");
+            table[*number as usize] = (*name, *kind);
+            rules = other_rules;
+        }
+        groups = other_groups;
+    }
+    table
+};
+
+impl Rule {
+    /// All rules, in the order of their numbers.
+    pub const ALL: [Self; COUNT] = {
+        let (mut all, mut number) = ([Self(0); COUNT], 0);
+        while number < COUNT {
+            all[number] = Self(number as u8);
+            number += 1;
+        }
+        all
+    };
+
+    /// The rule of this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|rule| rule.name() == name)
+    }
+
+    /// The name in scenario files and on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        TABLE[usize::from(self.0)].0
+    }
+
+    /// What its absence breaks.
+    #[must_use]
+    pub fn kind(self) -> RuleKind {
+        TABLE[usize::from(self.0)].1
+    }
+}
+
+impl fmt::Debug for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let definition = GROUPS.iter().copied().flatten().find(|(rule, ..)| rule == self);
+        f.write_str(definition.map_or("", |(.., identifier)| identifier))
+    }
+}
+
+impl Switches {
+    /// The rules that are off.
+    pub fn off(self) -> impl Iterator<Item = Rule> {
+        Rule::ALL.into_iter().filter(move |rule| !self.on(*rule))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_rule_has_a_name_of_its_own_and_a_switch_of_its_own() {
+        for (position, rule) in Rule::ALL.into_iter().enumerate() {
+            assert_eq!(usize::from(rule.0), position);
+            assert_eq!(Rule::named(rule.name()), Some(rule));
+            let switches = Switches::all_on().without(rule);
+            assert_eq!(switches.off().collect::<Vec<_>>(), [rule]);
+        }
+    }
+}

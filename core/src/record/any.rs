@@ -1,0 +1,160 @@
+//! How does a record hold the types of any protocol?
+//!
+//! In enums that the registry generates. Raft differs in two ways: its hard state is too small to box, and its status
+//! has no detail.
+
+use core::convert::Infallible;
+use core::hash::{Hash, Hasher};
+
+use serde::{Deserialize, Serialize};
+
+use super::NodeStatus;
+use crate::event::Event;
+use crate::protocol::Protocol;
+use crate::protocols::{self, raft};
+use crate::replica::epoch::{self, Kept as _};
+use crate::replica::evidence::Conviction;
+use crate::storage::Hard;
+
+/// A protocol whose types fit into records. Every protocol of the registry is one.
+pub trait Recordable:
+    Protocol<Message: Into<AnyMessage>, Hard: Into<AnyHard>, Event: Into<Event>, Detail: Into<Detail>>
+{
+    /// The node's status, as a record holds it.
+    fn node_status(&self) -> NodeStatus {
+        self.status().map(Into::into)
+    }
+}
+
+impl<P> Recordable for P where
+    P: Protocol<Message: Into<AnyMessage>, Hard: Into<AnyHard>, Event: Into<Event>, Detail: Into<Detail>>
+{
+}
+
+macro_rules! any_message {
+    ($($variant:ident $module:ident,)+) => {
+        /// A message of any protocol. It hashes like the message inside, so wrapping changes no digest.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum AnyMessage {
+            $(#[doc = concat!("A message of ", stringify!($variant), ".")] $variant(protocols::$module::Message),)+
+        }
+
+        impl Hash for AnyMessage {
+            fn hash<H: Hasher>(&self, state: &mut H) {
+                match self {
+                    $(Self::$variant(message) => message.hash(state),)+
+                }
+            }
+        }
+
+        $(impl From<protocols::$module::Message> for AnyMessage {
+            fn from(message: protocols::$module::Message) -> Self {
+                Self::$variant(message)
+            }
+        })+
+    };
+}
+
+macro_rules! any_hard {
+    (Raft raft, $($variant:ident $module:ident,)+) => {
+        /// The hard state of any protocol. It hashes like the state inside.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum AnyHard {
+            /// Raft's term and vote.
+            Raft(raft::HardState),
+            $(
+                #[doc = concat!("The hard state of ", stringify!($variant), ".")]
+                $variant(Box<protocols::$module::HardState>),
+            )+
+        }
+
+        impl Hash for AnyHard {
+            fn hash<H: Hasher>(&self, state: &mut H) {
+                match self {
+                    Self::Raft(hard) => hard.hash(state),
+                    $(Self::$variant(hard) => hard.hash(state),)+
+                }
+            }
+        }
+
+        impl Hard for AnyHard {
+            /// A write of Raft, or of a different protocol than before, replaces the whole state.
+            fn absorb(&mut self, later: Self) {
+                match (self, later) {
+                    $((Self::$variant(hard), Self::$variant(later)) => hard.absorb(*later),)+
+                    (hard, later) => *hard = later,
+                }
+            }
+        }
+
+        $(impl From<protocols::$module::HardState> for AnyHard {
+            fn from(hard: protocols::$module::HardState) -> Self {
+                Self::$variant(Box::new(hard))
+            }
+        })+
+    };
+}
+
+macro_rules! any_detail {
+    (Raft raft, $($variant:ident $module:ident,)+) => {
+        /// The part of a status that only one protocol has.
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        pub enum Detail {
+            $(#[doc = concat!("A replica of ", stringify!($variant), ".")] $variant(protocols::$module::Replica),)+
+        }
+
+        $(impl From<protocols::$module::Replica> for Detail {
+            fn from(replica: protocols::$module::Replica) -> Self {
+                Self::$variant(replica)
+            }
+        })+
+    };
+}
+
+crate::with_protocols!(any_message);
+crate::with_protocols!(any_hard);
+crate::with_protocols!(any_detail);
+
+impl AnyHard {
+    /// Its part about epochs; `None` where voters change without any.
+    #[must_use]
+    pub fn epoch(&self) -> Option<&epoch::HardState> {
+        match self {
+            Self::Raft(_) => None,
+            Self::Pbft(hard) => Some(hard.epoch()),
+            Self::HotStuff(hard) => Some(hard.epoch()),
+            Self::Hybrid(hard) => Some(hard.epoch()),
+        }
+    }
+}
+
+impl Default for AnyHard {
+    /// Nothing was written yet, in whichever protocol: the first write takes its place.
+    fn default() -> Self {
+        Self::Raft(raft::HardState::default())
+    }
+}
+
+impl From<raft::HardState> for AnyHard {
+    fn from(hard: raft::HardState) -> Self {
+        Self::Raft(hard)
+    }
+}
+
+impl Detail {
+    /// Whom the cluster has convicted of lies, as far as this node has applied that.
+    #[must_use]
+    pub fn convictions(&self) -> &[Conviction] {
+        match self {
+            Self::Pbft(replica) => &replica.convictions,
+            Self::HotStuff(replica) => &replica.convictions,
+            Self::Hybrid(replica) => &replica.convictions,
+        }
+    }
+}
+
+impl From<Infallible> for Detail {
+    fn from(none: Infallible) -> Self {
+        match none {}
+    }
+}
