@@ -240,7 +240,7 @@ fn for_people(report: &Report) -> String {
         report.megabytes
     );
     for rule in &report.outside {
-        let _ = writeln!(text, "{rule} plays no part in these worlds: nothing here can break without it");
+        let _ = writeln!(text, "{rule} has no effect within these bounds: nothing here can break without it");
     }
     match &report.counterexample {
         Some(found) => {

@@ -29,7 +29,7 @@ impl Failure {
         match error.kind() {
             io::ErrorKind::NotFound => Self::input(format!("{path}: there is no such file")),
             io::ErrorKind::IsADirectory => Self::input(format!("{path} is a folder: name a file in it")),
-            io::ErrorKind::InvalidData => Self::input(format!("{path}: this is no text (UTF-8)")),
+            io::ErrorKind::InvalidData => Self::input(format!("{path}: this is not UTF-8 text")),
             _ => Self::environment(format!("{path}: {error}")),
         }
     }

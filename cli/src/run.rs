@@ -63,7 +63,7 @@ struct Report {
     committed: usize,
     digest: String,
     violations: Vec<ViolationReport>,
-    /// Whether nobody can tell if an order explains what clients saw.
+    /// Whether the linearizability check ran out of budget.
     undecided: bool,
     expectations: Vec<ExpectationReport>,
     /// Changes of members and transfers of leadership that a node accepted, and what became of each.
@@ -82,7 +82,7 @@ struct Report {
 struct ExpectationReport {
     text: String,
     held: bool,
-    /// Whether nobody can tell.
+    /// Whether the check is undecided.
     undecided: bool,
     detail: String,
 }
@@ -179,7 +179,7 @@ fn is_violation(fact: &Fact) -> bool {
     matches!(fact, Fact::Violation(_))
 }
 
-/// What the world found, with what clients saw where no order explains it; and whether nobody can tell.
+/// What the world found, with what clients saw where no order explains it; and whether that is undecided.
 fn violations(run: &Run) -> (Vec<Violation>, bool) {
     let simulation = run.simulation();
     let mut violations = simulation.violations().to_vec();

@@ -175,7 +175,7 @@ fn announce(arguments: &Serve, address: SocketAddr, tokens: &Tokens) {
     println!("{}", what_runs(arguments.nodes, arguments.spares, arguments.profile));
 }
 
-/// Ready once somebody presses Ctrl-C or asks the process to end.
+/// Ready once the user presses Ctrl-C or asks the process to end.
 async fn told_to_stop() {
     let interrupted = tokio::signal::ctrl_c();
     #[cfg(unix)]

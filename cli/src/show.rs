@@ -2,7 +2,7 @@
 //!
 //! Without options those that have a line in the page's list of events. Arrivals
 //! and reasons are told on request: most records have them, and they are long.
-//! Whoever asks for what the trace does not hold is told what it holds.
+//! If nothing matches, the command says what the trace holds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
@@ -32,7 +32,7 @@ pub struct Show {
     /// Only up to this time
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
     until: Option<Time>,
-    /// Only messages of this kind, as scenarios name them (heartbeat, request-vote), and what they bring about; may be
+    /// Only messages of this kind, as scenarios name them (heartbeat, request-vote), and their effects; may be
     /// given several times
     #[arg(long, value_name = "KIND", value_parser = kind)]
     kind: Vec<&'static str>,

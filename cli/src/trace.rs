@@ -136,7 +136,7 @@ fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) ->
         true => (true, "its run replays with the same records".into()),
         false => (
             false,
-            format!("its run replays otherwise from line {} of the file on (written by engine {engine})", same + 2),
+            format!("its run replays differently from line {} of the file on (written by engine {engine})", same + 2),
         ),
     })
 }

@@ -9,6 +9,7 @@ pub mod protocols;
 pub mod scenario;
 pub mod sim;
 mod suggest;
+mod text;
 pub mod trace;
 pub mod twins;
 pub mod view;

@@ -276,7 +276,7 @@ impl Component for App {
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
                     <TimelineBar marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                        era={model.cursor.view.era()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+                        protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
                         width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
                         strip={self.strip.clone()} on={self.on.clone()} />
                 </footer>

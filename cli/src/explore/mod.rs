@@ -50,7 +50,7 @@ pub struct Arguments {
     /// How long each run lasts in virtual time, 30s to 3600s
     #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
     until: String,
-    /// How nodes and clients sign, if nodes may lie: real (Ed25519), or cheap (tags that nobody in the run can forge)
+    /// How nodes and clients sign, if nodes may lie: real (Ed25519), or cheap (tags that no simulated node can forge)
     #[arg(long, value_name = "SCHEME", default_value = "cheap")]
     signer: String,
     /// Switch a rule off; may be given several times

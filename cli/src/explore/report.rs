@@ -43,7 +43,7 @@ pub(super) struct Report {
     events_per_second: u64,
     committed: u64,
     pub(super) undecided: u64,
-    /// The lowest seed of a run of which nobody can tell whether clients saw one store.
+    /// The lowest seed of a run whose linearizability is undecided.
     first_undecided: Option<u64>,
     coverage: BTreeMap<&'static str, u64>,
     pub(super) not_covered: Vec<&'static str>,
@@ -142,7 +142,7 @@ pub(super) fn for_people(report: &Report, swept: &Swept) -> String {
     if !report.also_off.is_empty() {
         let _ = writeln!(
             text,
-            "off as well, because it hides what is looked for: {}; what breaks may be owed to that",
+            "off as well, because it hides the failure: {}; a failure may be due to that",
             report.also_off.join(", ")
         );
     }
@@ -181,7 +181,7 @@ pub(super) fn for_people(report: &Report, swept: &Swept) -> String {
             let _ = writeln!(text, "  undecided: {UNDECIDED}");
         }
         if let Some(shrunk) = &failed.shrunk {
-            let _ = writeln!(text, "the shortest scenario that fails alike:\n\n{shrunk}");
+            let _ = writeln!(text, "the shortest scenario with the same failure:\n\n{shrunk}");
         }
         let _ = writeln!(text, "again:   {}", failed.command);
         let _ = writeln!(text, "to see, while ./run serves the page:  {}", failed.replay);

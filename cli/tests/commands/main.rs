@@ -290,7 +290,7 @@ fn a_scenario_that_is_wrong_names_its_file_its_line_and_the_nearest_name() {
     }
     let binary = folder.join("binary.toml");
     fs::write(&binary, [0xFF, 0xFE, 0x00]).expect("it is written");
-    assert!(refused(&["run", &binary.display().to_string()]).contains("no text"));
+    assert!(refused(&["run", &binary.display().to_string()]).contains("not UTF-8 text"));
 }
 
 #[test]
@@ -417,7 +417,7 @@ fn exhaust_says_which_rules_play_no_part_in_its_worlds() {
         let small = ["exhaust", "--terms", "1", "--commands", "0", "--rule-off", rule];
         text(&quorumscope(&small).stdout)
     };
-    let outside = "plays no part in these worlds";
+    let outside = "has no effect within these bounds";
     for rule in ["session.exactly-once", "raft.lease-from-send", "raft.check-quorum"] {
         assert!(told(rule).contains(&format!("{rule} {outside}")), "{rule}");
     }

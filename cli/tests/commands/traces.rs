@@ -68,7 +68,7 @@ fn a_trace_that_the_page_has_saved_is_verified_by_its_records() {
         assert!(code == Some(0) && told.contains("its run replays with the same records"), "{told}");
     }
     let (code, told) = verified(scenario, &records);
-    assert!(code == Some(1) && told.contains("its run replays otherwise from line "), "{told}");
+    assert!(code == Some(1) && told.contains("its run replays differently from line "), "{told}");
 }
 
 #[test]

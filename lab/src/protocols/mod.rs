@@ -6,6 +6,7 @@ pub mod hotstuff;
 pub mod hybrid;
 pub mod pbft;
 pub mod raft;
+pub(crate) mod replica;
 
 mod spec;
 

@@ -15,7 +15,7 @@ use super::document::Selector;
 use super::facts::{Scene, Why, with_disk};
 use super::select;
 use crate::sim::NodeFace;
-use crate::trace::words;
+use crate::text;
 
 impl Scene<'_> {
     /// Those who are counted.
@@ -47,7 +47,7 @@ impl Scene<'_> {
         for (node, face) in self.counted_on()? {
             let found = few::distinct(face.machine.convicted().iter().map(|conviction| conviction.culprit));
             if found != culprits {
-                let found = if found.is_empty() { "nobody".into() } else { words::list(&found) };
+                let found = if found.is_empty() { "nobody".into() } else { text::list(&found) };
                 return Err(format!("at {node} {found} was convicted").into());
             }
         }

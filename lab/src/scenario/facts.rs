@@ -19,7 +19,7 @@ use crate::check::linearizable::{self, Verdict};
 use crate::check::liveness::Calm;
 use crate::check::property::{LINEARIZABILITY, LIVENESS, SOMEBODY_ASKS};
 use crate::sim::{NodeFace, Simulation};
-use crate::trace::words;
+use crate::text;
 use crate::view::{OperationView, Violation};
 
 /// How many steps the search for an order of the clients' operations may take: far more than honest runs need, and less
@@ -141,7 +141,7 @@ impl Scene<'_> {
             if lists && found.is_joint() == joint {
                 return Ok(());
             }
-            Err(format!("at {node} the members are {}", words::members(found)))
+            Err(format!("at {node} the members are {}", text::members(found)))
         })
     }
 

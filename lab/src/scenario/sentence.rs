@@ -12,7 +12,7 @@ use super::document::{Bound, Commit, Expect, Fact, Selector, Step, Told, When};
 use super::read_expect::role_name;
 use super::units::print_span;
 use super::wait;
-use crate::trace::words;
+use crate::text;
 
 /// The whole expectation: when, and what.
 pub(super) fn expectation(expect: &Expect) -> String {
@@ -101,7 +101,7 @@ fn fact(fact: &Fact) -> String {
         Fact::Convicted(nodes) => format!("convicted of lies: {}, and nobody else", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
             Told::Nothing => format!("{operation} has no answer"),
-            Told::Text(text) => format!("{operation} was answered: {}", words::answered(text)),
+            Told::Text(text) => format!("{operation} was answered: {}", text::answered(text)),
             Told::Failed => format!("{operation} has failed for certain"),
             Told::Unknown => format!("nobody can tell whether {operation} happened"),
             Told::Early => format!("{operation} was answered early"),

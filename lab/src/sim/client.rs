@@ -24,7 +24,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber};
 
 use super::setup::ClientSetup;
-use crate::trace::words::face::REFUSED_BEGINS;
+use crate::text::Recorded;
 use crate::view::{ClientView, Heard, OperationView};
 
 /// How many operations of a client stay visible.
@@ -236,14 +236,14 @@ const CLIENT_CONCERN: u64 = 1 << 32;
 /// What an answer of the state machine means to the client: what it believes, in words too.
 pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
     match SessionAnswer::decode(bytes) {
-        Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, "done".into(), None),
+        Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, Recorded::Done.to_string(), None),
         Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
             Some(Answer::Value(value)) => {
-                let text = value.clone().unwrap_or_else(|| "nothing".into());
+                let text = value.clone().unwrap_or_else(|| Recorded::Nothing.to_string());
                 (Verdict::Ok, text, Some(Answer::Value(value)))
             }
             Some(Answer::Refused(refusal)) => {
-                (Verdict::Ok, format!("{REFUSED_BEGINS}{refusal}"), Some(Answer::Refused(refusal)))
+                (Verdict::Ok, Recorded::Refused(&refusal.to_string()).to_string(), Some(Answer::Refused(refusal)))
             }
             Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into(), None),
         },

@@ -142,7 +142,7 @@ pub struct FileError {
 /// What is wrong with a line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// Nothing stands there.
+    /// It is empty.
     #[error("the line is empty; a trace holds one record a line")]
     Empty,
     /// It is longer than any record.

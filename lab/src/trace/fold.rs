@@ -52,7 +52,7 @@ impl View {
                     see_asked(view, seen);
                 }
                 let content = Content::Request { number: *number, operation: operation.clone() };
-                self.set_out(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
+                self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
             }
             Body::Told { client, number, verdict, result } => {
                 if let Some(seen) = self.operation(*client, *number) {
@@ -75,7 +75,7 @@ impl View {
             Body::Answered { client, number, outcome } => {
                 if let Some(node) = record.node {
                     let content = Content::Answer { number: *number, outcome: outcome.clone() };
-                    self.set_out(record, Endpoint::Node(node), Endpoint::Client(*client), content);
+                    self.send(record, Endpoint::Node(node), Endpoint::Client(*client), content);
                 }
             }
             Body::Departed { message, arrives, duplicate } => self.depart(record, *message, *arrives, *duplicate),
@@ -161,7 +161,7 @@ impl View {
     }
 
     /// A client's message or an answer leaves with the record that names it.
-    fn set_out(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
+    fn send(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
         if self.messages.len() < MAX_NAMED {
             let departed = record.at;
             let view = MessageView { from, to, content, departed, arrives: None, held: false };
@@ -261,27 +261,8 @@ impl NodeView {
             Body::Crashed { survived } => self.crash(*survived),
             Body::Paused => self.liveness = Liveness::Paused,
             Body::Resumed => self.liveness = Liveness::Up,
-            Body::Began(_)
-            | Body::Delivered { .. }
-            | Body::DeadlineReached
-            | Body::Proposed { .. }
-            | Body::Answered { .. }
-            | Body::Noted(_)
-            | Body::Departed { .. }
-            | Body::Dropped { .. }
-            | Body::Held { .. }
-            | Body::Asked { .. }
-            | Body::Told { .. }
-            | Body::Heard { .. }
-            | Body::LinksCut { .. }
-            | Body::ConditionChanged { .. }
-            | Body::Decided { .. }
-            | Body::Violated { .. }
-            | Body::Gap { .. }
-            | Body::SnapshotTaken { .. }
-            | Body::SnapshotAsked
-            | Body::EarlyJudged { .. }
-            | Body::Ended => {}
+            // `View::fold` passes on no other kind.
+            _ => {}
         }
     }
 

@@ -9,11 +9,35 @@ use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Span};
 
-use super::words::{fill, lack as words, list};
+use crate::text::text;
 use crate::view::{Liveness, NodeView, View};
 
 /// A disk that has made nothing durable for so long, while writes wait, is said to hang.
 const HANGS_AFTER: Span = Span::from_secs(1);
+
+/// What keeps a node out of a quorum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    Down,
+    Broken,
+    Paused,
+    NewDisk,
+    DiskHangs,
+    CutOff,
+    NewerLog,
+    NoVote,
+}
+
+const OBSTACLES: [(Obstacle, &str); 8] = [
+    (Obstacle::Down, " Down: {nodes}."),
+    (Obstacle::Broken, " Stopped by itself: {nodes}."),
+    (Obstacle::Paused, " Paused: {nodes}."),
+    (Obstacle::NewDisk, " New disk, so no vote: {nodes}."),
+    (Obstacle::DiskHangs, " Disk hangs: {nodes}."),
+    (Obstacle::CutOff, " Cut off from {with}: {nodes}."),
+    (Obstacle::NewerLog, " Has newer entries than {with}, so votes for others only: {nodes}."),
+    (Obstacle::NoVote, " Runs, but is no voter: {nodes}."),
+];
 
 impl View {
     /// Why nothing can be decided: how many voters it takes, and what keeps the others away. `None` where enough of them
@@ -32,43 +56,54 @@ impl View {
         if voters.iter().any(|with| enough(*with)) {
             return None;
         }
-        // Whoever comes nearest is the one whom the others lack.
+        // Report from the view of the voter that is closest to a quorum.
         let nearest = voters.iter().rev().max_by_key(|with| part(**with).count())?;
         let (have, needed) = (part(*nearest).count(), byzantine.map_or(majority.needed(), |quorum| quorum.needed()));
         let mut text = match members.is_joint() {
-            true => fill(words::JOINT, &[("new", &list(&members.voters)), ("old", &list(&members.outgoing))]),
-            false => fill(words::QUORUM, &[("needed", &needed), ("all", &voters.len()), ("have", &have)]),
+            true => text!(
+                "A decision takes a majority of {new} and one of {old}, and too few can take part.",
+                new = members.voters,
+                old = members.outgoing
+            ),
+            false => text!(
+                "A decision takes {needed} of {all} voters, and {have} can take part.",
+                needed,
+                all = voters.len(),
+                have
+            ),
         };
         let others = self.nodes.iter().filter(|(id, node)| node.liveness == Liveness::Up && !voters.contains(id));
-        let without_vote = others.map(|(id, _)| (*id, words::NO_VOTE));
+        let without_vote = others.map(|(id, _)| (*id, Obstacle::NoVote));
         let away = voters.iter().filter_map(|voter| Some((*voter, self.obstacle(*nearest, *voter)?)));
-        let away: Vec<(NodeId, &str)> = away.chain(without_vote).collect();
-        for reason in words::ALL {
+        let away: Vec<(NodeId, Obstacle)> = away.chain(without_vote).collect();
+        for (reason, template) in OBSTACLES {
             let whom: Vec<NodeId> = away.iter().filter(|(_, why)| *why == reason).map(|(node, _)| *node).collect();
             if !whom.is_empty() {
-                text.push_str(&fill(reason, &[("nodes", &list(&whom)), ("with", nearest)]));
+                text.push_str(&text!(template, nodes = whom, with = nearest));
             }
         }
         Some(text)
     }
 
     /// What keeps a voter's vote from counting `with` another one.
-    fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<&'static str> {
-        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else { return Some(words::DOWN) };
+    fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<Obstacle> {
+        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else {
+            return Some(Obstacle::Down);
+        };
         let ends = (Endpoint::Node(with), Endpoint::Node(voter));
-        let newest = |node: &NodeView| (node.term_at(node.last_index()), node.last_index());
+        let refuses_log = self.presentation().refuses_log;
         match node.liveness {
-            Liveness::Down | Liveness::Crashed => Some(words::DOWN),
-            Liveness::Broken => Some(words::BROKEN),
-            Liveness::Paused => Some(words::PAUSED),
-            Liveness::Up if self.has_no_say(node) => Some(words::NEW_DISK),
-            Liveness::Up if self.disk_hangs(node) => Some(words::DISK),
-            // Whoever cannot take part itself has nobody with it.
+            Liveness::Down | Liveness::Crashed => Some(Obstacle::Down),
+            Liveness::Broken => Some(Obstacle::Broken),
+            Liveness::Paused => Some(Obstacle::Paused),
+            Liveness::Up if self.has_no_say(node) => Some(Obstacle::NewDisk),
+            Liveness::Up if self.disk_hangs(node) => Some(Obstacle::DiskHangs),
+            // A node that cannot take part reaches no voter.
             Liveness::Up if other.liveness != Liveness::Up || self.has_no_say(other) || self.disk_hangs(other) => {
-                Some(words::CUT)
+                Some(Obstacle::CutOff)
             }
-            Liveness::Up if self.cut.contains(&ends) || self.cut.contains(&(ends.1, ends.0)) => Some(words::CUT),
-            Liveness::Up if !self.may_lie() && !self.leads(other) && newest(node) > newest(other) => Some(words::LOG),
+            Liveness::Up if self.cut.contains(&ends) || self.cut.contains(&(ends.1, ends.0)) => Some(Obstacle::CutOff),
+            Liveness::Up if !self.leads(other) && refuses_log(node, other) => Some(Obstacle::NewerLog),
             Liveness::Up => None,
         }
     }

@@ -18,8 +18,9 @@ mod phases;
 mod tests;
 
 pub use phases::{Phase, Round};
+pub(crate) use phases::{Step, Track};
 
-/// More messages than these in one span cannot be told apart by anybody.
+/// More messages than these in one span cannot be travel apart by anybody.
 const MOST_FLIGHTS: usize = 1_500;
 
 /// What happened in a span of time.
@@ -105,47 +106,19 @@ struct Span {
 }
 
 /// What a record says of a message on its way.
-enum Told {
+enum Travel {
     Leaves(RecordId),
     Ends(RecordId, End),
     Nothing,
 }
 
-fn told(record: &Record) -> Told {
+fn travel(record: &Record) -> Travel {
     match &record.body {
-        Body::Delivered { message } => Told::Ends(*message, End::Arrived(record.at)),
-        Body::Dropped { message, reason } => Told::Ends(*message, End::Lost(record.at, *reason)),
-        Body::Departed { message, .. } => Told::Leaves(*message),
-        Body::Asked { .. } | Body::Answered { .. } => Told::Leaves(record.id),
-        Body::Began(_)
-        | Body::Started { .. }
-        | Body::ClockChanged { .. }
-        | Body::DeadlineReached
-        | Body::Written { .. }
-        | Body::Proposed { .. }
-        | Body::AppliedThrough { .. }
-        | Body::Sent { .. }
-        | Body::WriteBegan(_)
-        | Body::Noted(_)
-        | Body::Status(_)
-        | Body::Broke { .. }
-        | Body::Lies { .. }
-        | Body::NodeState(_)
-        | Body::Crashed { .. }
-        | Body::Paused
-        | Body::Resumed
-        | Body::Held { .. }
-        | Body::Told { .. }
-        | Body::Heard { .. }
-        | Body::LinksCut { .. }
-        | Body::ConditionChanged { .. }
-        | Body::Decided { .. }
-        | Body::Violated { .. }
-        | Body::Gap { .. }
-        | Body::SnapshotTaken { .. }
-        | Body::SnapshotAsked
-        | Body::EarlyJudged { .. }
-        | Body::Ended => Told::Nothing,
+        Body::Delivered { message } => Travel::Ends(*message, End::Arrived(record.at)),
+        Body::Dropped { message, reason } => Travel::Ends(*message, End::Lost(record.at, *reason)),
+        Body::Departed { message, .. } => Travel::Leaves(*message),
+        Body::Asked { .. } | Body::Answered { .. } => Travel::Leaves(record.id),
+        _ => Travel::Nothing,
     }
 }
 
@@ -181,13 +154,13 @@ impl Span {
 
     fn see(&mut self, record: &Record) {
         let at = record.at;
-        let told = told(record);
-        if let Told::Ends(message, end) = told {
+        let travel = travel(record);
+        if let Travel::Ends(message, end) = travel {
             self.end(message, at, end);
         }
         let before = record.node.and_then(|node| self.view.nodes.get(&node)).map(|node| node.status.commit);
         self.view.fold(record);
-        if let Told::Leaves(message) = told {
+        if let Travel::Leaves(message) = travel {
             let keys: Vec<(RecordId, u32)> = self.view.copies(message).map(|(copy, _)| (message, copy)).collect();
             for key in keys {
                 self.take_off(key);
@@ -224,7 +197,7 @@ impl Span {
     fn look_at_nodes(&mut self, changed: Option<NodeId>, commit: Option<LogIndex>, at: Time) {
         for (id, node) in &self.view.nodes {
             let open = self.lanes.stretches.iter_mut().rev().find(|stretch| stretch.node == *id);
-            // Somebody ceases to lead also where others go on without it.
+            // A leader also stops leading when the others move to a later view.
             if changed.is_some_and(|changed| changed != *id) && !open.as_ref().is_some_and(|open| open.state.leads) {
                 continue;
             }

@@ -2,7 +2,7 @@
 //!
 //! A configuration acts at a node as soon as it stands in its log (Raft paper
 //! §6), so that nodes may hold different ones for a moment. What is drawn for
-//! the whole cluster is that of whoever leads. Read `face` for the words.
+//! the whole cluster is the leader's. Read `face` for the words.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::membership::Membership;
@@ -11,10 +11,8 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::face::{self, RoleFace};
-use super::words::face as words;
-use super::words::hybrid::CHANGE_WAITS;
 use crate::check::property;
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 use crate::view::{Liveness, NodeView, View};
 
 /// What a node is to a configuration.
@@ -66,17 +64,6 @@ impl Part {
     }
 }
 
-impl ProtocolName {
-    /// What the time is called in which one node leads: a term, or a view.
-    #[must_use]
-    pub fn era(self) -> &'static str {
-        match self {
-            Self::Raft | Self::Hybrid => words::TERM,
-            Self::Pbft | Self::HotStuff => words::VIEW,
-        }
-    }
-}
-
 impl View {
     /// Which protocol runs; Raft where the stream does not say.
     #[must_use]
@@ -93,7 +80,7 @@ impl View {
             return look.with_new_disk();
         }
         if role == Role::Leader && node.liveness == Liveness::Up && !self.leads(node) {
-            look.left_behind()
+            look.left_behind(self.presentation().old_leader)
         } else {
             look
         }
@@ -108,7 +95,7 @@ impl View {
     /// What the time is called in which one node leads: a term, or a view.
     #[must_use]
     pub fn era(&self) -> &'static str {
-        self.runs().era()
+        self.presentation().era
     }
 
     /// The properties that are checked after every event of a simulated run.
@@ -117,29 +104,10 @@ impl View {
         property::of(self.runs())
     }
 
-    /// Whether operators have a say: they change members, hand leadership over and ask for snapshots, and clients read
-    /// beside the log.
-    #[must_use]
-    pub fn has_operators(&self) -> bool {
-        !self.runs().signs()
-    }
-
     /// How members change here.
     #[must_use]
     pub fn changing(&self) -> Changing {
-        match self.runs() {
-            ProtocolName::Raft => Changing::ByLog,
-            ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid => Changing::ByEpochs,
-        }
-    }
-
-    /// What a change of voters waits for; `None` where it waits for nothing but its turn.
-    #[must_use]
-    pub fn change_waits(&self) -> Option<&'static str> {
-        match self.runs() {
-            ProtocolName::Raft | ProtocolName::Pbft | ProtocolName::HotStuff => None,
-            ProtocolName::Hybrid => Some(CHANGE_WAITS),
-        }
+        if self.runs().has_epochs() { Changing::ByEpochs } else { Changing::ByLog }
     }
 
     /// The epoch that a term belongs to: each link of the past names the last term before it.
@@ -162,7 +130,7 @@ impl View {
         let part = Part::of(id, members);
         match self.changing() {
             Changing::ByEpochs if part == Part::Spare => {
-                // Whoever never had a vote has nothing to keep.
+                // A node that never voted stores nothing.
                 let has = |node: &NodeView| node.last_index() > LogIndex::ZERO || node.snapshot.is_some();
                 if self.nodes.get(&id).is_some_and(has) { Part::Retired } else { Part::StandsBy }
             }
@@ -180,7 +148,7 @@ impl View {
     ///
     /// Where nodes may lie, a view is over for its leader once so many voters have gone on to a later one that no quorum
     /// is left; who leads such a view, back from its store or lying, may not have heard of that. A deposed leader of
-    /// Raft leads until it hears of a higher term: nobody else can say that it does not.
+    /// Raft leads until it hears of a higher term: no other node can say that it does not.
     #[must_use]
     pub fn leads(&self, node: &NodeView) -> bool {
         let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
@@ -206,20 +174,21 @@ impl View {
         leaders.max_by_key(|(_, node)| node.status.term).map(|(id, _)| *id)
     }
 
-    /// The configuration that acts at a node: the last one in its log, else that of its snapshot, else the first.
+    /// The configuration that acts at a node.
     #[must_use]
     pub fn members_at(&self, node: &NodeView) -> Membership {
-        if self.may_lie() {
-            // Configurations do not stand in these logs: they come with the epochs.
-            return Membership { voters: self.voters.clone(), ..Membership::default() };
-        }
+        (self.presentation().members_at)(self, node)
+    }
+
+    /// The last configuration in a node's log, else that of its snapshot, else the first.
+    pub(crate) fn members_in_log(&self, node: &NodeView) -> Membership {
         let configurations = node.log.iter().rev().filter(|entry| entry.kind == EntryKind::Configuration);
         configurations
             .filter_map(|entry| Membership::decode(&entry.payload))
             .next()
             .or_else(|| node.snapshot.as_ref().map(|snapshot| snapshot.membership.clone()))
             .unwrap_or_else(|| match self.voters.as_slice() {
-                // A stream that does not say so is of a cluster in which everybody votes.
+                // A stream that does not say so is of a cluster in which all nodes vote.
                 [] => Membership { voters: self.nodes.keys().copied().collect(), ..Membership::default() },
                 voters => Membership { voters: voters.to_vec(), ..Membership::default() },
             })

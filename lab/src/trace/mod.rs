@@ -1,5 +1,6 @@
 //! Records as something to look at: views, a timeline with seek, the words for events, trace files.
 
+pub(crate) mod describe;
 pub mod face;
 pub mod file;
 mod fold;
@@ -7,6 +8,9 @@ mod lack;
 pub mod lanes;
 pub mod members;
 pub mod narrate;
+pub mod operator;
+pub mod present;
+pub(crate) mod record;
 #[cfg(test)]
 mod run_tests;
 pub mod search;
@@ -18,4 +22,3 @@ mod timeline_tests;
 mod told_tests;
 pub mod voters;
 pub mod why;
-pub mod words;

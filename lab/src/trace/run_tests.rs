@@ -7,7 +7,7 @@ use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
 
 use super::{file, narrate, why};
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
 /// Five nodes, one client, losses; the leader crashes, half is cut off, all is mended.

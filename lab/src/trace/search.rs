@@ -4,7 +4,7 @@
 //! a client by its name (`n3`), a message by its kind or the paper's name
 //! (`heartbeat`, `requestvote`), an event by what its line says (`crashed`,
 //! `x = 1`). What is neither a message that was sent nor told in a line is not
-//! found: nobody sees it.
+//! found: the page does not show it.
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};

@@ -12,11 +12,11 @@ use litemap::LiteMap;
 use std::collections::VecDeque;
 
 use quorumscope_core::event::Event;
-use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
+use super::describe::Description;
 use crate::view::{Liveness, View};
 
 /// How many records are held. A record takes about 200 bytes, with its message some more.
@@ -176,11 +176,10 @@ impl Timeline {
             | Body::ConditionChanged { .. } => Some(MarkKind::Fault),
             Body::Lies { .. } => Some(MarkKind::Lie),
             Body::Decided { .. } => Some(MarkKind::Commit),
-            Body::Noted(Event::Hybrid(hybrid::Event::Switched { .. })) => Some(MarkKind::Switch),
-            Body::Noted(Event::Hybrid(hybrid::Event::Returned { .. })) => Some(MarkKind::Return),
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
                 (*epoch > self.end.epoch && !before.is_some_and(|node| node.lies)).then_some(MarkKind::Epoch)
             }
+            Body::Noted(_) => Description::facts(record)?.mark,
             Body::Violated { .. } => Some(MarkKind::Violation),
             Body::Gap { .. } => Some(MarkKind::Gap),
             Body::Departed { message, arrives, duplicate } => {
@@ -190,32 +189,12 @@ impl Timeline {
                 self.departures.insert((*message, copy), (position, *arrives));
                 None
             }
-            Body::Began(_)
-            | Body::Status(_)
-            | Body::NodeState(_)
-            | Body::ClockChanged { .. }
-            | Body::Delivered { .. }
-            | Body::DeadlineReached
-            | Body::Written { .. }
-            | Body::Proposed { .. }
-            | Body::AppliedThrough { .. }
-            | Body::Sent { .. }
-            | Body::WriteBegan(_)
-            | Body::Answered { .. }
-            | Body::Noted(_)
-            | Body::Dropped { .. }
-            | Body::Asked { .. }
-            | Body::Told { .. }
-            | Body::Heard { .. }
-            | Body::SnapshotTaken { .. }
-            | Body::SnapshotAsked
-            | Body::EarlyJudged { .. }
-            | Body::Ended => None,
+            _ => None,
         }
     }
 
     /// Begins and ends bands as nodes begin and cease to lead; a mark where that stands out. `before` is the role and
-    /// the term that the record's node had; whoever attaches while somebody leads learns it from the state.
+    /// the term that the record's node had; a viewer that attaches later learns the leader from the state.
     fn reign(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
         let (id, node) = record.node.and_then(|id| Some((id, self.end.nodes.get(&id)?)))?;
         let now = (node.status.role, node.status.term);
@@ -303,7 +282,7 @@ impl Timeline {
         self.departures.get(&(message, copy)).map(|(said, _)| *said)
     }
 
-    /// Forgets everything after `position`: whoever acts in the past starts another future.
+    /// Forgets everything after `position`: an action in the past starts another future.
     pub fn truncate_after(&mut self, position: u64) {
         let keep = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
         let records: Vec<Record> = self.records.drain(..).take(keep).collect();

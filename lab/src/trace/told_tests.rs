@@ -5,7 +5,6 @@ use quorumscope_core::types::{ClientId, NodeId};
 
 use super::face::{self, Sign};
 use super::narrate;
-use super::words::face::NOT_PROVEN;
 use crate::scenario::{Run, Scenario};
 use crate::view::{OperationView, View};
 
@@ -54,7 +53,7 @@ fn nothing_is_shown_as_done_before_one_honest_replica_has_surely_said_so() {
                         Body::Heard { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
                             let line = narrate::line(&record, |_| None);
-                            lines += u32::from(line.is_some_and(|line| line.text.contains(NOT_PROVEN)));
+                            lines += u32::from(line.is_some_and(|line| line.text.contains("told, not proven")));
                         }
                         Body::Told { verdict: Verdict::Ok, number, .. } => {
                             let operation = operations(&view).iter().find(|known| known.number == *number);
@@ -65,7 +64,7 @@ fn nothing_is_shown_as_done_before_one_honest_replica_has_surely_said_so() {
                     for operation in operations(&view).iter().filter(|known| known.told.is_none()) {
                         let (sign, words) = face::operation(operation);
                         assert_ne!(sign, Some(Sign::Plus));
-                        assert_eq!(words == NOT_PROVEN, !operation.heard.is_empty());
+                        assert_eq!(words == "told, not proven", !operation.heard.is_empty());
                         not_proven += u32::from(sign == Some(Sign::Question));
                     }
                 }

@@ -1,6 +1,6 @@
 //! Who came to vote in a run, and did more of them lie than may?
 //!
-//! For whoever does not watch the run: each change of voters with how many liars
+//! For reports: each change of voters with how many liars
 //! they bear, and the moment from which more lie than that. Only the records
 //! that say so are folded. Read `members` for one instant.
 

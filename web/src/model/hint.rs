@@ -3,10 +3,8 @@
 //! One line under the stage, chosen by what is seen at the cursor: it follows
 //! the reader through a first visit and stays of use after it.
 
-use quorumscope_core::protocols::hybrid;
-use quorumscope_core::record::{Detail, Role};
+use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Liveness, NodeView, View};
@@ -95,17 +93,12 @@ fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool) -> String {
 fn without_a_leader(view: &View) -> String {
     let voters = || view.voters.iter().filter_map(|voter| view.nodes.get(voter));
     let behind = |node: &NodeView| node.liveness == Liveness::Up && node.epoch() < view.epoch;
-    let opens = |node: &NodeView| match node.status.detail.as_deref() {
-        Some(Detail::Hybrid(replica)) => matches!(replica.phase, hybrid::Phase::Stopped | hybrid::Phase::Opened),
-        Some(Detail::Pbft(_) | Detail::HotStuff(_)) | None => false,
-    };
-    match view.runs() {
-        ProtocolName::Hybrid if voters().any(opens) => words::OPENING.into(),
-        ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid if voters().any(behind) => {
-            words::epoch_begins(view.epoch)
-        }
-        ProtocolName::HotStuff => words::IN_TURN.into(),
-        ProtocolName::Raft | ProtocolName::Pbft | ProtocolName::Hybrid => words::VIEW_CHANGE.into(),
+    let protocol = view.presentation();
+    match (protocol.leaderless)(view) {
+        Some(reason) => reason.into(),
+        None if voters().any(behind) => words::epoch_begins(view.epoch),
+        None if protocol.rotates => words::IN_TURN.into(),
+        None => words::VIEW_CHANGE.into(),
     }
 }
 

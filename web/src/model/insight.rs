@@ -10,13 +10,12 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
-use quorumscope_lab::trace::why::committed::{Support, support};
-use quorumscope_lab::trace::why::rounds::{Rounds, rounds};
-use quorumscope_lab::trace::why::{self, Explanation, Link, leader, question};
+use quorumscope_lab::trace::why::committed::{Support, support, why_committed};
+use quorumscope_lab::trace::why::role::why_role;
+use quorumscope_lab::trace::why::{self, Explanation, Link, Rounds, leader};
 use quorumscope_lab::view::View;
 
 use super::selection::Selection;
@@ -122,19 +121,19 @@ pub fn about(
             let earlier = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
             insight.state = state_of(view, node, earlier);
             insight.lies = lies(timeline, position, node);
-            insight.rounds = rounds(newest_first(), lookup, view, node);
+            insight.rounds = (view.presentation().rounds)(&mut newest_first(), &lookup, view, node);
             // What took a vote, or never gave it, may be long ago: marks lead to it.
             let epochs: Vec<&Record> = marked(timeline, position, MarkKind::Epoch).collect();
             let mut crashes: Vec<&Record> = marked(timeline, position, MarkKind::Crash).collect();
             crashes.reverse();
             let earlier = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
-            let role = question::why_role(newest_first().chain(earlier), lookup, view, node);
+            let role = why_role(newest_first().chain(earlier), lookup, view, node);
             // Who leads in the place of another one has its answer.
             if let Some(mut answer) = role.filter(|_| insight.why.is_empty() || view.leader() != Some(node)) {
                 let crashed =
                     |(at, of): &(Time, NodeId)| lookup(answer.record).is_some_and(|told| crashed_by(told, *of, *at));
                 if by_hand.iter().any(crashed) {
-                    answer.explanation.sentence = words::by_hand(&answer.explanation.sentence, node);
+                    answer.explanation.sentence = words::by_hand(node);
                 }
                 origin = Some(answer.record);
                 insight.why.push(Why { question: words::role(view, node), answer: answer.explanation });
@@ -146,13 +145,13 @@ pub fn about(
                     .why
                     .push(Why { question: words::voters(view), answer: why::explain(record, view.runs(), lookup) });
             }
-            if let Some(answer) = question::why_vote(newest_first(), lookup, node, None, None) {
+            if let Some(answer) = (view.presentation().why_vote)(&mut newest_first(), &lookup, node) {
                 insight.why.push(Why { question: words::vote(node), answer: answer.explanation });
             }
         }
         Some(Selection::Entry(node, index)) => {
             let records = || newest_first().chain(since_committed(timeline, index));
-            if let Some(answer) = question::why_committed(records(), view, node, index) {
+            if let Some(answer) = why_committed(records(), view, node, index) {
                 let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
                 insight.support = term.map(|term| (index, support(records(), view, index, term)));
                 insight.why.push(Why { question: words::committed(index, is_committed(view, node, index)), answer });
@@ -174,7 +173,7 @@ pub fn about(
                 // Of a commit the copies or the proofs are the reason.
                 if let Body::Decided { index, .. } = record.body
                     && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
-                    && let Some(answer) = question::why_committed(newest_first(), view, node, index)
+                    && let Some(answer) = why_committed(newest_first(), view, node, index)
                 {
                     insight.why = vec![Why { question: words::committed(index, true), answer }];
                 }
@@ -195,9 +194,9 @@ fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selecti
     let now = bands.next().filter(|now| view.leader() == Some(*now))?;
     let before = bands.next().filter(|before| *before != now)?;
     let asked = match selection {
-        Some(Selection::Node(node)) => node == now || node == before && view.runs() != ProtocolName::HotStuff,
+        Some(Selection::Node(node)) => node == now || node == before && !view.presentation().rotates,
         Some(_) => false,
-        None => view.runs() != ProtocolName::HotStuff,
+        None => !view.presentation().rotates,
     };
     asked.then_some((before, now))
 }

@@ -169,7 +169,7 @@ fn while_the_hybrid_goes_over_to_pbft_nobody_is_said_to_give_a_view_up() {
         page.run(Action::StepForward);
     }
     assert!(!said.is_empty(), "it happens");
-    assert!(said.iter().all(|line| *line == words::hints::OPENING), "{said:?}");
+    assert!(said.iter().all(|line| line.starts_with("The two rounds have ended and PBFT has not begun")), "{said:?}");
 }
 
 #[test]

@@ -6,7 +6,9 @@
 //! says; nothing here knows a protocol.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::face::{self, Block, Board, Column, Grid, Group, Mark, Reached, Tree};
+use quorumscope_lab::trace::face::{
+    self, Block, Board, Cell, Column, Grid, Group, Heading, Mark, Reached, Row, Table, Tree,
+};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
@@ -38,6 +40,8 @@ pub struct Props {
 const MARGINS: f64 = 32.0;
 /// Pixels of a cell, and of the gap beside it: under the ring; alone, where grids are many, and where they are few.
 const CELLS: [(f64, f64); 3] = [(14.0, 5.0), (19.0, 5.0), (29.0, 5.0)];
+/// Pixels of a column of a table, with its gap.
+const TABLE_COLUMN: f64 = 112.0;
 /// So many grids are few, and large where two of them have room beside each other.
 const FEW: usize = 4;
 /// Pixels of two large grids.
@@ -76,6 +80,7 @@ pub fn board(props: &Props) -> Html {
                 if differ { format!("{} {}", words::GRID_KEY, words::BATCH_KEY) } else { words::GRID_KEY.to_owned() };
             (html! { <div class="grids" {style}>{ for grids }</div> }, key)
         }
+        Some(Board::Table(table)) => (self::table(&table, width), table.key.to_owned()),
         Some(Board::Tree(tree)) => {
             let voters = if props.view.voters.is_empty() { nodes } else { props.view.voters.len() };
             (self::tree(&tree, voters, scale), words::TREE_KEY.to_owned())
@@ -126,12 +131,46 @@ fn grid(grid: &Grid, most: usize, props: &Props) -> Html {
     }
 }
 
-fn head(group: &Group) -> Html {
-    let (class, sign) = match group.reached {
+/// The class and the sign of how far something has come.
+fn progress(reached: Reached) -> (&'static str, &'static str) {
+    match reached {
         Reached::Open => ("first open", ""),
         Reached::Half => ("first half", ""),
         Reached::Done => ("first done", " ✓"),
+    }
+}
+
+/// The newest columns of a table that fit.
+fn table(table: &Table, width: f64) -> Html {
+    let fit = ((width / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
+    let hidden = table.columns.len().saturating_sub(fit);
+    let heading = |column: &Heading| {
+        let (class, sign) = progress(column.reached);
+        html! { <th scope="col" {class}>{ &column.label }{ sign }<small>{ &column.state }</small></th> }
     };
+    let cell = |cell: &Cell| {
+        html! {
+            <td class={progress(cell.reached).0} title={cell.words.clone()} data-hue={cell.term.map(|term| hue(term).to_string())}>{ &cell.text }</td>
+        }
+    };
+    let row = |row: &Row| {
+        html! {
+            <tr data-testid={format!("board-{}", row.node)}>
+                <th scope="row">{ row.node.to_string() }if !row.up { { " ✕" } }<small>{ &row.note }</small></th>
+                { for row.cells.iter().skip(hidden).map(cell) }
+            </tr>
+        }
+    };
+    html! {
+        <table class="positions" data-testid="positions">
+            <thead><tr><td></td>{ for table.columns.iter().skip(hidden).map(heading) }</tr></thead>
+            <tbody>{ for table.rows.iter().map(row) }</tbody>
+        </table>
+    }
+}
+
+fn head(group: &Group) -> Html {
+    let (class, sign) = progress(group.reached);
     let told = match group.batch {
         Some(letter) => words::batch(&group.words, letter),
         None => group.words.clone(),

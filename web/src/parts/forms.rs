@@ -9,6 +9,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::record::{Command, Fate, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, Span};
+use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::face::{self, Sign};
 use quorumscope_lab::view::{OperationView, View, Violation};
@@ -157,22 +158,22 @@ fn Propose(props: &ProposeProps) -> Html {
             if props.reads {
                 <p class="reads" role="group" aria-label={act::READS}>
                     <span>{ act::READS }</span>
-                    { for ways(query.as_ref(), props.to, &props.on) }
+                    { for ways(props.protocol, query.as_ref(), props.to, &props.on) }
                 </p>
             }
-            <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| act::to_any(props.protocol).to_owned(), act::to) } }</p>
+            <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| props.protocol.presentation().requests_go.to_owned(), act::to) } }</p>
         </form>
     }
 }
 
 /// The ways to read beside the log, a button each.
-fn ways(query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -> [Html; 3] {
+fn ways(protocol: ProtocolName, query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -> Vec<Html> {
     let ways = [
         (ReadHow::Index, "read-index", act::READ_INDEX),
         (ReadHow::Lease, "read-lease", act::READ_LEASE),
         (ReadHow::Stale, "read-stale", act::READ_STALE),
     ];
-    ways.map(|(how, test, text)| {
+    let button = |(how, test, text): (ReadHow, &'static str, &'static str)| {
         let (on, query) = (on.clone(), query.map(AnyCommand::encode));
         let disabled = query.is_none();
         let click = Callback::from(move |_: MouseEvent| {
@@ -181,7 +182,8 @@ fn ways(query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -
             }
         });
         html! { <button data-testid={test} type="button" {disabled} onclick={click}>{ text }</button> }
-    })
+    };
+    ways.into_iter().filter(|(how, ..)| protocol.reads(*how)).map(button).collect()
 }
 
 #[derive(Properties, PartialEq)]
@@ -229,14 +231,14 @@ fn Order(props: &OrderProps) -> Html {
             <form class="propose order" onsubmit={submit} aria-label={inspect::PROPOSE}>
                 <input id="propose-key" data-testid="propose-command" aria-label={act::COMMAND} value={(*text).clone()} oninput={write(&text)} maxlength="120" autocomplete="off" spellcheck="false" />
                 <button class="primary" data-testid="propose-order" type="submit" disabled={read.is_err()}>{ act::ORDER }</button>
-                <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| act::to_any(props.protocol).to_owned(), act::to) } }</p>
+                <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| props.protocol.presentation().requests_go.to_owned(), act::to) } }</p>
             </form>
             if props.reads {
                 <form class="propose order" onsubmit={look} aria-label={act::READS}>
                     <p class="reads">
                         <span>{ act::READS }</span>
                         <input data-testid="read-name" aria-label={act::NAME} value={(*name).clone()} oninput={write(&name)} maxlength="48" autocomplete="off" spellcheck="false" />
-                        { for ways(query.as_ref().ok(), props.to, &props.on) }
+                        { for ways(props.protocol, query.as_ref().ok(), props.to, &props.on) }
                     </p>
                     if let Err(why) = query { <p class="quiet">{ why }</p> }
                 </form>
@@ -271,7 +273,7 @@ pub fn checks(props: &ChecksProps) -> Html {
     let broken = |name: &str| props.view.violations.iter().find(|violation| same_property(&violation.property, name));
     // Without edges there is nothing that could be wrong with them.
     let edges = !props.view.members().edges.is_empty();
-    let checked = |name: &&&str| edges || **name != words::EDGE_STATE || broken(name).is_some();
+    let checked = |name: &&&str| edges || **name != EDGE_STATE || broken(name).is_some();
     let properties = props.view.checked();
     // A property that is broken once is broken; its first contradiction says most.
     let mut others: Vec<&Violation> = Vec::new();

@@ -1,5 +1,6 @@
 //! Which keys are there, and what do the signs mean?
 
+use quorumscope_lab::trace::face::MessageKind;
 use yew::prelude::*;
 
 use super::icons::{Icon, glyph};
@@ -32,7 +33,7 @@ pub fn help(on: &Callback<Action>) -> Html {
                 </dl>
                 <h3>{ words::MESSAGES_TITLE }</h3>
                 <dl class="signs messages" data-testid="help-messages">
-                    { for words::MESSAGES.iter().map(|(kind, what)| html! { <div><dt>{ sample(*kind) }</dt><dd>{ *what }</dd></div> }) }
+                    { for MessageKind::all().map(|kind| html! { <div><dt>{ sample(kind) }</dt><dd>{ kind.help() }</dd></div> }) }
                 </dl>
             </section>
         </div>

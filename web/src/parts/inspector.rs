@@ -10,6 +10,7 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::range_of;
 use quorumscope_core::record::{Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId};
+use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Changing;
 use quorumscope_lab::view::{Liveness, NodeView, View};
@@ -139,12 +140,12 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
                 if up {
                     { row(props.view.era(), html! { <b class="hued" data-hue={hue(status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
-                    if !props.view.may_lie() { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
+                    if props.view.runs().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
                     { row(inspect::LEADER, status.leader.map_or_else(|| inspect::UNKNOWN.to_owned(), |leader| leader.to_string())) }
                 }
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, lying(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.words }</span> }) } }
-                if let Some(threat) = face::threat(node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
+                if let Some(threat) = face::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
                 if props.view.changing() == Changing::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, up)) } }
                 { row(inspect::PART, face::part_words(props.view.part_among(id, &cluster))) }
                 { row(inspect::MEMBERS, face::members(&members)) }
@@ -190,7 +191,7 @@ fn lying(lies: &Lies, props: &Props) -> Html {
 
 /// Whether edges can be had: a simulation feeds them, and of the cluster's own state there are no parts.
 fn subscribing(props: &Props) -> bool {
-    props.offers.past && props.machine != MachineKind::Cluster && props.view.changing() == Changing::ByLog
+    props.offers.past && props.machine != MachineKind::Cluster && props.view.runs().supports(Feature::Edges)
 }
 
 /// What an edge subscribes to. A configuration has ranges as numbers; their names stand where they were asked for.

@@ -279,20 +279,7 @@ fn names(props: &NamesProps) -> Html {
             Endpoint::Node(id) => Selection::Node(*id),
             Endpoint::Client(client) => Selection::Client(*client),
         };
-        let choose = {
-            let on = on.clone();
-            move || on.emit(Action::Select(Some(target)))
-        };
-        let click = {
-            let choose = choose.clone();
-            Callback::from(move |_: MouseEvent| choose())
-        };
-        let key = Callback::from(move |event: KeyboardEvent| {
-            if event.key() == "Enter" || event.key() == " " {
-                event.prevent_default();
-                choose();
-            }
-        });
+        let (click, key) = nodes::pressed(on.reform(move |()| Action::Select(Some(target))));
         let x = frame.gutter - 10.0;
         let convicted = node.is_some_and(|(id, _)| view.convicted.contains_key(&id));
         // The gutter is narrow: the seal's sign stands for the word, and on a phone for all that is told of the node.

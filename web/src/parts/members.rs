@@ -9,6 +9,7 @@ use quorumscope_core::few;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::protocols::{Feature, ProtocolName};
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::{Changing, Part};
 use quorumscope_lab::view::{Liveness, View};
@@ -21,7 +22,7 @@ use crate::words::act;
 
 /// What may be asked for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deed {
+enum Edit {
     Add,
     Observe,
     Promote,
@@ -29,7 +30,7 @@ enum Deed {
     Remove,
 }
 
-impl Deed {
+impl Edit {
     const ALL: [Self; 5] = [Self::Add, Self::Observe, Self::Promote, Self::Demote, Self::Remove];
 
     fn words(self, changing: Changing) -> &'static str {
@@ -54,37 +55,40 @@ impl Deed {
         }
     }
 
-    /// Whether it makes sense for a node of this part. Where voters change by epochs there are no learners.
-    fn fits(self, part: Part, changing: Changing) -> bool {
+    /// Whether it makes sense for a node of this part. Without learners, a spare node gets its vote at once.
+    fn fits(self, part: Part, protocol: ProtocolName) -> bool {
+        let learners = protocol.supports(Feature::Learners);
         match self {
-            Self::Add | Self::Observe => part == Part::Spare,
+            Self::Add => part == Part::Spare && learners,
+            Self::Observe => part == Part::Spare && protocol.supports(Feature::Observers),
+            Self::Promote if part == Part::Spare => !learners,
             Self::Promote => matches!(part, Part::Learner | Part::StandsBy | Part::Retired),
-            Self::Demote => matches!(part, Part::Voter | Part::Joining) && changing == Changing::ByLog,
+            Self::Demote => matches!(part, Part::Voter | Part::Joining) && learners,
             Self::Remove => matches!(part, Part::Voter | Part::Joining | Part::Learner | Part::Observer | Part::Edge),
         }
     }
 }
 
 /// The change that all of this comes to.
-fn change(wanted: &LiteMap<NodeId, Deed>) -> MembershipChange {
-    let whom = |deed| wanted.iter().filter(|(_, wanted)| **wanted == deed).map(|(node, _)| *node).collect();
+fn change(wanted: &LiteMap<NodeId, Edit>) -> MembershipChange {
+    let whom = |edit| wanted.iter().filter(|(_, wanted)| **wanted == edit).map(|(node, _)| *node).collect();
     MembershipChange {
-        add: whom(Deed::Add),
-        promote: whom(Deed::Promote),
-        remove: whom(Deed::Remove),
-        observe: whom(Deed::Observe),
-        demote: whom(Deed::Demote),
+        add: whom(Edit::Add),
+        promote: whom(Edit::Promote),
+        remove: whom(Edit::Remove),
+        observe: whom(Edit::Observe),
+        demote: whom(Edit::Demote),
         edge: Vec::new(),
     }
 }
 
 /// Whether nobody would have a vote after this: every voter is taken out and nobody gets one.
-fn leaves_nobody(view: &View, wanted: &LiteMap<NodeId, Deed>) -> bool {
+fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
     let members = view.members();
     let votes = |node: &NodeId| match wanted.get(node) {
-        Some(Deed::Remove | Deed::Demote) => false,
-        Some(Deed::Promote) => true,
-        Some(Deed::Add | Deed::Observe) | None => {
+        Some(Edit::Remove | Edit::Demote) => false,
+        Some(Edit::Promote) => true,
+        Some(Edit::Add | Edit::Observe) | None => {
             members.is_voter(*node) && matches!(view.part_among(*node, &members), Part::Voter | Part::Joining)
         }
     };
@@ -100,17 +104,17 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
         return html! { <p class="quiet">{ nobody }</p> };
     };
     let part = view.part(id);
-    let button = |deed: Deed| {
+    let button = |edit: Edit| {
         let mut wanted = LiteMap::new();
-        wanted.insert(id, deed);
+        wanted.insert(id, edit);
         let command = Command::Reconfigure { node: leader, change: change(&wanted) };
         let on = on.clone();
         let click = Callback::from(move |_: MouseEvent| on.emit(Action::Act(command.clone())));
-        html! { <button data-testid={deed.name()} onclick={click}>{ deed.words(changing) }</button> }
+        html! { <button data-testid={edit.name()} onclick={click}>{ edit.words(changing) }</button> }
     };
     html! {
         <>
-            <div class="actions">{ for Deed::ALL.into_iter().filter(|deed| deed.fits(part, changing)).map(button) }</div>
+            <div class="actions">{ for Edit::ALL.into_iter().filter(|edit| edit.fits(part, view.runs())).map(button) }</div>
             if subscribing && part == Part::Spare { { subscription(id, leader, on) } }
             if id == leader || changing == Changing::ByEpochs { { form(leader, view, on) } }
         </>
@@ -166,8 +170,8 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
             <label key={node.0}><b>{ node.to_string() }</b><span>{ face::part_words(part) }</span>
                 <select data-testid={list(node)}>
                     <option key="" value="" selected=true>{ act::STAYS }</option>
-                    { for Deed::ALL.into_iter().filter(|deed| deed.fits(part, changing)).map(|deed| html! {
-                        <option key={deed.name()} value={deed.name()}>{ deed.words(changing) }</option>
+                    { for Edit::ALL.into_iter().filter(|edit| edit.fits(part, view.runs())).map(|edit| html! {
+                        <option key={edit.name()} value={edit.name()}>{ edit.words(changing) }</option>
                     }) }
                 </select>
             </label>
@@ -178,9 +182,9 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let chosen = |node: &NodeId, after| js::take_choice(&event, &list(*node), after);
-            let deed = |name: String| Deed::ALL.into_iter().find(|deed| deed.name() == name);
-            let wanted = few::map(view.nodes.keys().filter_map(|node| Some((*node, deed(chosen(node, None))?))));
-            if leaves_nobody(&view, &wanted) {
+            let edit = |name: String| Edit::ALL.into_iter().find(|edit| edit.name() == name);
+            let wanted = few::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node, None))?))));
+            if leaves_no_voter(&view, &wanted) {
                 // What was chosen stays, to be mended.
                 on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
                 return;
@@ -196,7 +200,7 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
     html! {
         <details class="members"><summary data-testid="change-members">{ title }</summary>
             if let Some(hint) = hint { <p class="quiet">{ hint }</p> }
-            if let Some(waits) = view.change_waits() { <p class="quiet" data-testid="change-waits">{ waits }</p> }
+            if let Some(waits) = view.presentation().change_waits { <p class="quiet" data-testid="change-waits">{ waits }</p> }
             <form onsubmit={submit}>
                 { for view.nodes.keys().map(|node| row(*node)) }
                 <button class="primary" type="submit" data-testid="ask-change">{ ask }</button>
@@ -210,10 +214,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_form_is_one_change_with_every_deed_in_its_list() {
+    fn a_form_is_one_change_with_every_edit_in_its_list() {
         let mut wanted = LiteMap::new();
-        for (node, deed) in [(1, Deed::Remove), (2, Deed::Promote), (3, Deed::Add), (4, Deed::Observe)] {
-            wanted.insert(NodeId(node), deed);
+        for (node, edit) in [(1, Edit::Remove), (2, Edit::Promote), (3, Edit::Add), (4, Edit::Observe)] {
+            wanted.insert(NodeId(node), edit);
         }
         let list = |node| vec![NodeId(node)];
         let (add, promote, remove, observe) = (list(3), list(2), list(1), list(4));
@@ -222,20 +226,20 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_leaves_nobody_a_vote_is_known_before_it_is_asked_for() {
+    fn a_change_that_leaves_no_voter_a_vote_is_known_before_it_is_asked_for() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
             view.nodes.insert(NodeId(id), quorumscope_lab::view::NodeView::default());
         }
         let mut wanted = LiteMap::new();
-        assert!(!leaves_nobody(&view, &wanted), "nothing is asked for");
+        assert!(!leaves_no_voter(&view, &wanted), "nothing is asked for");
         for id in 1..=4 {
-            assert!(!leaves_nobody(&view, &wanted), "n{id} is left");
-            wanted.insert(NodeId(id), Deed::Remove);
+            assert!(!leaves_no_voter(&view, &wanted), "n{id} is left");
+            wanted.insert(NodeId(id), Edit::Remove);
         }
-        assert!(leaves_nobody(&view, &wanted));
-        wanted.insert(NodeId(5), Deed::Promote);
-        assert!(!leaves_nobody(&view, &wanted), "n5 gets a vote");
+        assert!(leaves_no_voter(&view, &wanted));
+        wanted.insert(NodeId(5), Edit::Promote);
+        assert!(!leaves_no_voter(&view, &wanted), "n5 gets a vote");
     }
 
     #[test]
@@ -246,13 +250,13 @@ mod tests {
 
     #[test]
     fn a_voter_is_not_promoted_and_only_a_spare_node_joins() {
-        let by = |changing, part| Deed::ALL.into_iter().filter(|deed| deed.fits(part, changing)).collect::<Vec<_>>();
-        let deeds = |part| by(Changing::ByLog, part);
-        assert_eq!(deeds(Part::Voter), [Deed::Demote, Deed::Remove]);
-        assert_eq!(by(Changing::ByEpochs, Part::Voter), [Deed::Remove]);
-        assert_eq!(deeds(Part::Learner), [Deed::Promote, Deed::Remove]);
-        assert_eq!(deeds(Part::Spare), [Deed::Add, Deed::Observe]);
-        assert_eq!(deeds(Part::Leaving), []);
-        assert_eq!([deeds(Part::StandsBy), deeds(Part::Retired)], [[Deed::Promote], [Deed::Promote]]);
+        let by = |protocol, part| Edit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
+        let edits = |part| by(ProtocolName::Raft, part);
+        assert_eq!(edits(Part::Voter), [Edit::Demote, Edit::Remove]);
+        assert_eq!(by(ProtocolName::Pbft, Part::Voter), [Edit::Remove]);
+        assert_eq!(edits(Part::Learner), [Edit::Promote, Edit::Remove]);
+        assert_eq!(edits(Part::Spare), [Edit::Add, Edit::Observe]);
+        assert_eq!(edits(Part::Leaving), []);
+        assert_eq!([edits(Part::StandsBy), edits(Part::Retired)], [[Edit::Promote], [Edit::Promote]]);
     }
 }

@@ -39,16 +39,7 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
     };
     let radius = if look.ring == Ring::Small { layout.radius * 0.74 } else { layout.radius };
     let id = shape.id;
-    let click = {
-        let on_click = on_click.clone();
-        Callback::from(move |_: MouseEvent| on_click.emit(id))
-    };
-    let key = Callback::from(move |event: KeyboardEvent| {
-        if event.key() == "Enter" || event.key() == " " {
-            event.prevent_default();
-            on_click.emit(id);
-        }
-    });
+    let (click, key) = pressed(Callback::from(move |()| on_click.emit(id)));
     let dots = !shape.votes.is_empty();
     let number = glossary::number();
     let standing = face::standing(look, shape.part);
@@ -239,19 +230,22 @@ pub(super) fn meter(at: Point, step: u8) -> Html {
     html! { <g class="meter">{ for (0..face::STEPS).map(bar) }</g> }
 }
 
-/// A client's box.
-pub fn client(id: ClientId, place: Point, half: f64, selected: bool, on_click: Callback<ClientId>) -> Html {
-    let class = classes!("client", selected.then_some("selected"));
-    let click = {
-        let on_click = on_click.clone();
-        Callback::from(move |_: MouseEvent| on_click.emit(id))
-    };
+/// Handlers that make a shape act like a button: on a click, on Enter and on Space.
+pub fn pressed(act: Callback<()>) -> (Callback<MouseEvent>, Callback<KeyboardEvent>) {
+    let click = act.reform(|_| ());
     let key = Callback::from(move |event: KeyboardEvent| {
         if event.key() == "Enter" || event.key() == " " {
             event.prevent_default();
-            on_click.emit(id);
+            act.emit(());
         }
     });
+    (click, key)
+}
+
+/// A client's box.
+pub fn client(id: ClientId, place: Point, half: f64, selected: bool, on_click: Callback<ClientId>) -> Html {
+    let class = classes!("client", selected.then_some("selected"));
+    let (click, key) = pressed(Callback::from(move |()| on_click.emit(id)));
     html! {
         <g {class} key={format!("{id}")} tabindex="0" role="button" data-keys="" aria-label={format!("client {id}")} data-testid={format!("client-{id}")}
             onclick={click} onkeydown={key}>

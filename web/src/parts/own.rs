@@ -6,7 +6,7 @@
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocols::raft::Profile;
-use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::protocols::{ProtocolName, Settings};
 use yew::prelude::*;
 
 use crate::js;
@@ -35,15 +35,12 @@ const MOST: (u32, u32) = (9, 4);
 
 /// Whether there are profiles to choose from.
 fn has_profiles(protocol: ProtocolName) -> bool {
-    protocol == ProtocolName::Raft
+    Settings::default().profile(protocol).is_some()
 }
 
 /// As few voters as bear a fault: one that crashes, or one that lies; and what stands by.
 fn usual(protocol: ProtocolName) -> (u32, u32) {
-    match protocol {
-        ProtocolName::Raft => (3, 2),
-        ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid => (4, 1),
-    }
+    if protocol.signs() { (4, 1) } else { (3, 2) }
 }
 
 impl Choice {
@@ -117,7 +114,7 @@ pub fn OwnRun(props: &Props) -> Html {
         <details class="own"><summary data-testid="own-run">{ words::TITLE }</summary>
             <form onsubmit={submit}>
                 <label><span>{ words::PROTOCOL }</span><select data-testid={PROTOCOL} onchange={change}>
-                    { for ProtocolName::ALL.into_iter().map(|name| html! { <option value={name.name()} selected={name == *protocol}>{ words::protocol(name) }</option> }) }
+                    { for ProtocolName::ALL.into_iter().map(|name| html! { <option value={name.name()} selected={name == *protocol}>{ name.presentation().title }</option> }) }
                 </select></label>
                 { list(words::MACHINE, MACHINE, machines, "kv".into()) }
                 if has_profiles(*protocol) { { list(words::PROFILE, PROFILE, profiles, "lan".into()) } }

@@ -11,7 +11,7 @@ use crate::js;
 use crate::link;
 use crate::model::{Action, lesson};
 use crate::scenarios::{self, Built};
-use crate::words::{bar as texts, own};
+use crate::words::bar as texts;
 
 /// What the list needs.
 #[derive(PartialEq)]
@@ -28,7 +28,7 @@ pub struct Props {
 
 /// What the group of a scenario is called.
 fn group(built: &Built) -> &'static str {
-    if built.lesson.is_empty() { own::protocol(built.protocol()) } else { texts::LESSONS }
+    if built.lesson.is_empty() { built.protocol().presentation().title } else { texts::LESSONS }
 }
 
 /// Those that fit, in the order of their groups.

@@ -311,10 +311,10 @@ pub(super) fn legend(props: &LegendProps) -> Html {
                 <li key={format!("t{}", term.0)} class="term" data-hue={ring::hue(*term).to_string()}><i class="swatch"></i>{ words::term(&props.view, *term) }</li>
             }) }
             { for face::legend(&props.view).into_iter().map(|kind| html! {
-                <li key={format!("{kind:?}")}>{ sample(kind) }{ kind.words() }</li>
+                <li>{ sample(kind) }{ kind.words() }</li>
             }) }
             if timers { <li key="timer"><svg class="legend-glyph" viewBox="-10 -10 20 20" aria-hidden="true"><path class="timer-sample" d="M0-7A7 7 0 1 1-6.060-3.500" /></svg>{ words::TIMER }</li> }
-            if props.ring && props.view.nodes.values().any(|node| face::threat(node).is_some()) {
+            if props.ring && props.view.nodes.values().any(|node| face::threat(&props.view, node).is_some()) {
                 <li key="threat"><svg class="legend-glyph" viewBox="-10 -10 20 20" aria-hidden="true">{ nodes::meter(Point::new(-9.0, 0.0), 2) }</svg>{ words::THREAT }</li>
             }
             if !props.view.convicted.is_empty() {

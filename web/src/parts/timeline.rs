@@ -4,6 +4,7 @@
 //! comes after the cursor is faint. The strip is a slider for the keyboard and
 //! for readers of the screen, and takes drags of a pointer.
 
+use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand};
 use yew::prelude::*;
 
@@ -28,8 +29,8 @@ pub struct Props {
     pub marks: Shared<Marks>,
     /// What a search has found.
     pub hits: Option<Shared<Vec<Hit>>>,
-    /// What its bands are: terms, or views.
-    pub era: &'static str,
+    /// The protocol, which names the bands.
+    pub protocol: ProtocolName,
     /// The cursor.
     pub time: Micros,
     /// How many records lie before it.
@@ -98,7 +99,7 @@ pub fn TimelineBar(props: &Props) -> Html {
                 aria-valuetext={texts::clock(props.time)}
                 onpointerdown={down} onpointermove={moved} onpointerup={up.clone()} onpointercancel={up}>
                 <svg viewBox={format!("0 0 {:.0} {HEIGHT:.0}", props.width)} aria-hidden="true">
-                    { part(StripProps { marks: props.marks.clone(), hits: props.hits.clone(), era: props.era, from: props.shown.0, to: props.shown.1, width: props.width, begun }, strip) }
+                    { part(StripProps { marks: props.marks.clone(), hits: props.hits.clone(), protocol: props.protocol, from: props.shown.0, to: props.shown.1, width: props.width, begun }, strip) }
                     <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(HEIGHT - 18.0)} />
                     <g class="cursor" transform={format!("translate({x:.1} 0)")}>
                         <path d={format!("M0 8V{:.0}", HEIGHT - 18.0)} /><circle cy="8" r="5" />
@@ -175,7 +176,7 @@ fn follow(on: &Callback<Action>) -> Html {
 struct StripProps {
     marks: Shared<Marks>,
     hits: Option<Shared<Vec<Hit>>>,
-    era: &'static str,
+    protocol: ProtocolName,
     from: Micros,
     to: Micros,
     width: f64,
@@ -189,7 +190,7 @@ fn strip(props: &StripProps) -> Html {
     let step = ticks.windows(2).map(|pair| pair[1] - pair[0]).next().unwrap_or(1_000_000.0);
     html! {
         <g>
-            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.era, index < props.begun, &ruler)) }
+            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, index < props.begun, &ruler)) }
             { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks.words)) }
             { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
             { for ticks.iter().map(|tick| html! {
@@ -208,10 +209,10 @@ fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
     places
 }
 
-fn band_of(band: &TermBand, era: &str, begun: bool, ruler: &Ruler) -> Option<Html> {
+fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, |to| to.0 as f64);
     let (x, width) = ruler.span(band.from.0 as f64, to)?;
-    let text = texts::band(era, band);
+    let text = texts::band(protocol, band);
     let short = texts::short_band(band.term);
     let (text, fits) = if width > 130.0 { (text, true) } else { (short, width > 24.0) };
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));

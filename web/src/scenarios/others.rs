@@ -78,7 +78,7 @@ pub static OTHERS: [Built; 30] = [
         2_000,
         &[
             "The leader hands over in a moment. Follow ◆ T: the target asks for votes at once, and nobody waits for a timer.",
-            "Select a follower and hand it the lead yourself.",
+            "Select a follower and transfer leadership to it.",
         ],
         include_str!("../../../tests/scenarios/transfer.toml"),
     ),

@@ -104,9 +104,9 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             differs: conflict
                 .as_ref()
                 .and_then(|conflict| Some(words::differs(conflict.index, &conflict.at(*id)?.label))),
-            threat: face::threat(node),
+            threat: face::threat(view, node),
             term: node.status.term,
-            when: face::term(view.era(), node.epoch(), node.status.term),
+            when: face::term(view.runs(), node.epoch(), node.status.term),
             votes: vote_dots(view, *id, node),
             disk: match node.liveness {
                 Liveness::Down | Liveness::Crashed | Liveness::Broken => Disk::Down,

@@ -7,6 +7,7 @@
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -156,12 +157,12 @@ impl Offers {
     /// What of it makes sense for the protocol that runs.
     #[must_use]
     pub fn within(self, view: &View) -> Self {
-        let operators = view.has_operators();
+        let protocol = view.runs();
         let Self { snapshot, transfer, reads, members, .. } = self;
         Self {
-            snapshot: snapshot && operators,
-            transfer: transfer && operators,
-            reads: reads && operators,
+            snapshot: snapshot && protocol.supports(Feature::ManualSnapshots),
+            transfer: transfer && protocol.supports(Feature::Transfers),
+            reads: reads && protocol.supports(Feature::IndexReads),
             members,
             ..self
         }

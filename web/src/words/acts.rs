@@ -11,7 +11,7 @@ pub mod act {
     /// Make a liar lie in another way.
     pub const LIE_OTHERWISE: &str = "Lie in another way…";
     /// What comes of it.
-    pub const LIE_HINT: &str = "It lies from now on, with its own key and no other; together with others, with theirs too. Against whom, the seed decides where you tick nobody. With more liars than the protocol bears, agreement may break.";
+    pub const LIE_HINT: &str = "It lies from now on. It can sign with its own key and those of other liars. If you tick no target, the seed picks. With more liars than the protocol tolerates, agreement may break.";
     /// Instead of the menu, where nobody counts what a node says.
     pub const LIE_NO_VOTE: &str = "It has no vote, so its lies would mean nothing: give it one first.";
     /// Before those whom a lie is meant for.
@@ -32,7 +32,7 @@ pub mod act {
     /// Let it make a snapshot.
     pub const SNAPSHOT: &str = "Snapshot";
     /// The leader hands over to it.
-    pub const TRANSFER: &str = "Hand it the lead";
+    pub const TRANSFER: &str = "Transfer leadership";
     /// Joins as a learner.
     pub const ADD: &str = "Add as learner";
     /// Joins as an observer.
@@ -69,14 +69,13 @@ pub mod act {
     /// What comes of it.
     pub const EPOCH_HINT: &str = "The operator's request ends this epoch where it is executed; a quorum of the old voters signs the state there, and the next epoch begins with the new ones.";
     /// A change that takes every vote.
-    pub const NOBODY_VOTES: &str =
-        "After this change nobody would have a vote: leave at least one node its vote, or give one to another.";
+    pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
     /// A form in which everything stays.
-    pub const NOTHING_CHOSEN: &str = "Nothing would change: choose for at least one node what becomes of it.";
+    pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
     /// Nobody honest runs.
-    pub const NOBODY_TO_ASK: &str = "No honest voter runs whom the operator could ask.";
+    pub const NOBODY_TO_ASK: &str = "No honest voter is running to take the request.";
     /// Nobody can be asked.
-    pub const NO_LEADER: &str = "Nobody leads: members change once somebody does.";
+    pub const NO_LEADER: &str = "Members can change once there is a leader.";
     /// Read beside the log.
     pub const READS: &str = "Read";
     /// By a round.
@@ -121,17 +120,6 @@ pub mod act {
     pub const KEY: &str = "key";
     /// The value's field.
     pub const VALUE: &str = "value";
-    /// Where a proposal goes.
-    #[must_use]
-    pub fn to_any(protocol: quorumscope_lab::scenario::ProtocolName) -> &'static str {
-        use quorumscope_lab::scenario::ProtocolName;
-        match protocol {
-            ProtocolName::Raft => "to the leader that the client believes in",
-            ProtocolName::Pbft | ProtocolName::Hybrid => "to the leader first, and after a while to all",
-            ProtocolName::HotStuff => "to all replicas",
-        }
-    }
-
     /// The field of a command.
     pub const COMMAND: &str = "command";
     /// Sends it.

@@ -174,7 +174,6 @@ pub mod notice {
 
 /// The help sheet.
 pub mod help {
-    use quorumscope_lab::trace::face::MessageKind;
 
     /// Title.
     pub const TITLE: &str = "Keys and signs";
@@ -225,26 +224,20 @@ pub mod help {
         ("↻", "a node started again"),
         ("⇄  ↩", "a replica goes over to PBFT, or is back in two rounds"),
         ("⚑", "another epoch begins: others vote from here on"),
-        (
-            "squiggle",
-            "what else was done to the run: a pause, a cut link, a held message, another network, other voters asked for",
-        ),
+        ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc round a node", "the time until its timer runs out"),
         ("dots in a node", "votes: full granted, dashed on its way, crossed refused"),
         ("small ring", "a learner; with an eye, an observer; dotted, not a member"),
         ("+ − at a node", "members change: it has its vote in the new half alone, or in the old half alone"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
-        ("striped entry", "a command that an edge does not hold: its place, term and digest"),
-        ("hatched block", "a snapshot in the place of entries; dashed: on its way"),
-        (
-            "horned mask",
-            "a node that lies: the run made it so; on the timeline, where it begins to, or lies in another way",
-        ),
-        ("≠ at a node", "honest nodes disagree for good: what this one holds at that place"),
-        ("A, B in the grids", "different batches at one place: a vote counts for its own letter alone"),
+        ("striped entry", "a command that an edge does not hold: only index, term and digest"),
+        ("hatched block", "a snapshot that replaces entries; dashed: on its way"),
+        ("horned mask", "a node that lies; on the timeline, when it starts or changes its lies"),
+        ("≠ at a node", "honest nodes committed different entries: this node's entry"),
+        ("A, B in the grids", "different batches for one sequence number: a vote counts for its own letter alone"),
         ("§ at a node", "convicted: the cluster has decided that it lied"),
-        ("bars under a node", "how threatened it feels: of four, none to critical"),
+        ("bars under a node", "its threat level, from none to critical"),
         ("platter under a node", "its disk: filled while it writes, dashed while the node is down"),
         ("dotted ring, bars", "the node is paused"),
         ("log entry", "full: committed. Dashed: not known to be. Faint: not on its disk yet"),
@@ -253,50 +246,19 @@ pub mod help {
     ];
     /// Over the messages.
     pub const MESSAGES_TITLE: &str = "Messages";
-    /// Kind and what is drawn as one, protocol by protocol where they call it differently.
-    pub const MESSAGES: [(MessageKind, &str); 27] = [
-        (MessageKind::Append, "Raft, hybrid: append with entries"),
-        (MessageKind::AppendReply, "its answer; hybrid: the acknowledgement"),
-        (MessageKind::Heartbeat, "append without entries: a heartbeat, or certificates"),
-        (MessageKind::VoteRequest, "Raft: asks for a vote"),
-        (MessageKind::VoteReply, "its answer; hybrid: a vote for the next term"),
-        (MessageKind::PreVoteRequest, "Raft: would you vote for me?"),
-        (MessageKind::PreVoteReply, "its answer"),
-        (MessageKind::ClientRequest, "a client's request"),
-        (MessageKind::ClientAnswer, "its answer: +, −, or ? where nobody knows"),
-        (MessageKind::Snapshot, "a part of a snapshot, or of a proven state"),
-        (MessageKind::SnapshotReply, "how much of it has come, or which part is wanted"),
-        (MessageKind::ReadIndex, "Raft: asks for a read index"),
-        (MessageKind::ReadIndexReply, "its answer"),
-        (MessageKind::TimeoutNow, "Raft: order to campaign at once"),
-        (MessageKind::Forwarded, "requests that a node passes on to whoever leads"),
-        (MessageKind::Proposal, "PBFT: pre-prepare; HotStuff: proposal of a block"),
-        (MessageKind::Prepare, "PBFT: prepare"),
-        (MessageKind::Vote, "HotStuff: vote for a block"),
-        (MessageKind::Commit, "PBFT: commit"),
-        (MessageKind::Certificate, "HotStuff: a quorum's votes for a block (QC)"),
-        (MessageKind::Checkpoint, "checkpoint: which state a replica has; also how an epoch or PBFT has ended"),
-        (MessageKind::ViewChange, "PBFT: view change; HotStuff: timeout; hybrid: wish for a later term"),
-        (MessageKind::NewView, "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins"),
-        (MessageKind::Question, "where a replica stands, or what it lacks"),
-        (MessageKind::Proof, "what somebody lacks, with its proof; evidence of a lie; how epochs have ended"),
-        (MessageKind::Alarm, "hybrid: alarms of replicas that feel threatened, or their word that all is calm"),
-        (MessageKind::Stop, "hybrid: stop statement, the end of the two rounds"),
-    ];
 
     #[cfg(test)]
     mod tests {
-        use super::*;
+        use quorumscope_lab::trace::face::MessageKind;
 
         #[test]
         fn every_kind_of_message_is_explained_once_here_and_with_its_letter_in_the_manual() {
-            let explained = MESSAGES.map(|(kind, _)| kind);
-            assert_eq!(explained, MessageKind::ALL);
             let manual = include_str!("../../../docs/picture.md");
             let has = |shape: &str, letter: &str| {
                 manual.lines().any(|line| line.starts_with(&format!("| {shape} | {letter} |")))
             };
-            for kind in MessageKind::ALL {
+            for kind in MessageKind::all() {
+                assert!(!kind.help().is_empty(), "{kind:?}");
                 let (shape, letter, _) = kind.look();
                 let shape = format!("{shape:?}").to_lowercase();
                 assert!(letter.is_empty() || has(&shape, letter), "{kind:?}: {shape} {letter}");

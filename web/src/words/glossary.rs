@@ -24,7 +24,7 @@ pub const WORDS: [Word; 49] = [
     (&["candidate", "candidates"], "A node that has heard from no leader for too long and asks the others for votes."),
     (&["primary"], "The replica that gives requests their order in this view. PBFT's word for the leader."),
     (&["backup", "backups"], "A replica that checks what the primary says and votes on it."),
-    (&["replica", "replicas"], "A node that holds a copy of everything, where nodes may lie."),
+    (&["replica", "replicas"], "A node of a Byzantine protocol. It holds a full copy of the state."),
     (
         &["quorum", "quorums"],
         "Enough nodes to decide. Any two quorums share a node, so they cannot decide two different things. In Raft it is a majority; where f nodes may lie, 2f+1 of 3f+1.",
@@ -51,15 +51,18 @@ pub const WORDS: [Word; 49] = [
     (&["heartbeat", "heartbeats"], "An empty message by which the leader says that it still leads."),
     (
         &["election timeout", "timer", "timers"],
-        "How long a node waits to hear from a leader before it asks for votes. It is drawn at random, so that seldom two nodes ask at once.",
+        "How long a node waits to hear from a leader before it asks for votes. It is drawn at random, so two nodes rarely ask at once.",
     ),
-    (&["election", "elections"], "Nodes vote for one candidate in a term. Whoever gets a majority leads that term."),
+    (
+        &["election", "elections"],
+        "Nodes vote for one candidate in a term. The candidate with a majority leads that term.",
+    ),
     (&["split vote"], "Two candidates ask at once and neither gets a majority. The next timeout decides."),
     (
         &["pre-vote", "pre-candidate"],
-        "A question before an election: would you vote for me? Who would lose does not begin a new term and disturbs nobody.",
+        "A question before an election: would you vote for me? A node that would lose starts no new term.",
     ),
-    (&["snapshot", "snapshots"], "The whole state at one entry. It takes the place of the log up to there."),
+    (&["snapshot", "snapshots"], "The whole state at one entry. It replaces the log up to there."),
     (
         &["joint", "joint consensus"],
         "While members change, both the old and the new set of voters must agree, each with a majority of its own.",
@@ -70,9 +73,9 @@ pub const WORDS: [Word; 49] = [
     (&["voter", "voters"], "A node whose vote counts in elections and for commits."),
     (
         &["certificate", "certificates"],
-        "Signed votes of a quorum for one thing. Whoever sees it can check it, and need not trust who sent it.",
+        "Signed votes of a quorum for one thing. Any node can verify it without trusting the sender.",
     ),
-    (&["checkpoint", "checkpoints"], "A state that a quorum has signed. What led to it may be forgotten."),
+    (&["checkpoint", "checkpoints"], "A state that a quorum has signed. Replicas can discard the log before it."),
     (
         &["view change", "view changes"],
         "Replicas give up the primary, say with proof what they had prepared, and go on with the next one.",
@@ -101,7 +104,7 @@ pub const WORDS: [Word; 49] = [
     (&["on disk", "durable", "disk"], "What is on disk survives a crash. A node promises nothing before it is."),
     (&["epoch", "epochs"], "The time between two changes of voters, where nodes may lie."),
     (&["read index"], "The entry up to which a node must have applied before it may answer a read."),
-    (&["stale"], "From the past: somebody may have written a newer value since."),
+    (&["stale"], "Possibly out of date: a client may have written a newer value since."),
     (
         &["session", "sessions"],
         "What the cluster remembers of a client, so that a request that is sent twice is applied once.",
@@ -113,11 +116,11 @@ pub const WORDS: [Word; 49] = [
     (&["seed"], "The number from which all chance in a run is drawn. The same seed gives the same run."),
     (
         &["threat", "threatened"],
-        "How much speaks for a liar, as a replica sees it. Enough of it ends the two quick rounds and begins PBFT.",
+        "A replica's estimate that some node lies. A high level ends the two quick rounds and begins PBFT.",
     ),
     (
         &["convicted", "evidence"],
         "Two signed statements that contradict each other prove a lie. The cluster decides on them as on any request.",
     ),
-    (&["round", "rounds"], "One question to all and their answers."),
+    (&["round", "rounds"], "One message to all nodes, and their replies."),
 ];

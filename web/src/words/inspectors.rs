@@ -2,12 +2,12 @@
 
 /// The inspector.
 pub mod inspect {
+    /// Row: vote.
+    pub const VOTED_FOR: &str = "voted for";
     /// Nothing is selected.
     pub const NOTHING: &str = "Click a node, a link, a message or a log entry to see what it knows and why.";
     /// Row: role.
     pub const ROLE: &str = "role";
-    /// Row: vote.
-    pub const VOTED_FOR: &str = "voted for";
     /// Row: how threatened it feels.
     pub const THREAT: &str = "threat";
     /// Row: what the cluster has decided of its lies.
@@ -96,7 +96,7 @@ pub mod inspect {
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
-    use quorumscope_lab::trace::why::rounds::Rounds;
+    use quorumscope_lab::trace::why::Rounds;
 
     /// A message.
     pub const MESSAGE: &str = "Message";
@@ -197,7 +197,7 @@ pub mod inspector {
     pub fn left_out(left_out: usize, commands: usize) -> String {
         match (left_out, commands) {
             (0, _) => "nothing".into(),
-            _ => format!("{left_out} of {commands} commands in its log: it has place, term and digest of each"),
+            _ => format!("{left_out} of {commands} commands in its log: it has index, term and digest of each"),
         }
     }
 
@@ -336,8 +336,8 @@ pub mod insight {
 
     /// The crash of a node, as the person reads it who asked for it.
     #[must_use]
-    pub fn by_hand(sentence: &str, node: NodeId) -> String {
-        sentence.replacen(&format!("{node} crashed"), &format!("You crashed {node}"), 1)
+    pub fn by_hand(node: NodeId) -> String {
+        format!("You crashed {node}. What was on its disk survives.")
     }
 }
 
@@ -345,8 +345,6 @@ pub mod insight {
 pub mod checks {
     use quorumscope_core::types::{NodeId, Span};
 
-    /// The property that says something only while there are edges.
-    pub const EDGE_STATE: &str = "Edge state";
     /// An expectation that is settled later than the moment that is seen, or not at all yet.
     pub const OPEN: &str = "not settled at this moment";
     /// A run that is not there yet has no verdicts.

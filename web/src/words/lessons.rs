@@ -9,7 +9,7 @@ pub mod lesson {
     /// Over the title, with the protocol that runs.
     #[must_use]
     pub fn scenario(protocol: ProtocolName) -> String {
-        format!("{SCENARIO} · {}", super::own::protocol(protocol))
+        format!("{SCENARIO} · {}", protocol.presentation().title)
     }
 
     /// Over the title of a lesson.
@@ -95,18 +95,6 @@ pub mod own {
     pub const NAME: &str = "A run of your own";
     /// The protocol.
     pub const PROTOCOL: &str = "protocol";
-
-    /// A protocol, and what it bears.
-    #[must_use]
-    pub fn protocol(name: quorumscope_lab::scenario::ProtocolName) -> &'static str {
-        use quorumscope_lab::scenario::ProtocolName;
-        match name {
-            ProtocolName::Raft => "Raft",
-            ProtocolName::Pbft => "PBFT",
-            ProtocolName::HotStuff => "HotStuff",
-            ProtocolName::Hybrid => "Hybrid",
-        }
-    }
 
     /// The state machine.
     pub const MACHINE: &str = "state machine";

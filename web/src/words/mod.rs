@@ -27,7 +27,7 @@ pub use timeline::{marks, search, time};
 pub fn computing(computing: &crate::model::Computing) -> String {
     let crate::model::Computing { name, known, until } = computing;
     let so_far = if *until > 0.0 {
-        format!(" up to {}; {} of it are there", marks::clock(*until), marks::clock(known.min(*until)))
+        format!(" up to {}; {} done", marks::clock(*until), marks::clock(known.min(*until)))
     } else {
         String::new()
     };

@@ -30,7 +30,7 @@ pub mod stage {
     /// A term's or view's name.
     #[must_use]
     pub fn term(view: &View, term: Term) -> String {
-        face::term(view.era(), view.epoch_of(term), term)
+        face::term(view.runs(), view.epoch_of(term), term)
     }
 
     /// What a node does, and how threatened it feels.
@@ -75,7 +75,7 @@ pub mod log {
     pub const COMMIT_INDEX: &str = "its commit index";
 
     /// What stands in the place of a log's beginning.
-    pub const COMPACTED: &str = "a snapshot of the state has taken the place of these entries";
+    pub const COMPACTED: &str = "a snapshot has replaced these entries";
 
     /// A snapshot that comes in parts.
     pub const ARRIVING: &str = "the leader sends its snapshot, part by part";
@@ -137,14 +137,14 @@ pub mod board {
     use quorumscope_core::types::NodeId;
 
     /// What the marks of a grid mean.
-    pub const GRID_KEY: &str = "Each grid is what one replica has heard, a row a voter. ■ heard · ◩ what was heard before counts for this too · □ awaited; below: how many have spoken, 2/3: two of the three that make a quorum, ✓4: enough, and four did. ✓ above: committed there.";
+    pub const GRID_KEY: &str = "Each grid shows the votes that one replica has received, one row for each voter. ■ received · ◩ the previous step counts here too · □ awaited. Below: 2/3 is two votes of the three that make a quorum, ✓4 is a quorum of four. ✓ above: committed there.";
     /// What letters at the head of a grid mean, while there are any.
-    pub const BATCH_KEY: &str = "A, B …: at this place replicas hold different batches, or batches after different ones; a vote counts for its own letter alone.";
+    pub const BATCH_KEY: &str = "A, B …: replicas hold different batches or histories for this sequence number; a vote counts for its own letter alone.";
 
     /// What stands at a place, and which of those that differ it is.
     #[must_use]
     pub fn batch(words: &str, letter: char) -> String {
-        format!("{words}, {letter} of those that differ at this place")
+        format!("{words}, {letter} of the conflicting batches")
     }
 
     /// What the marks of a tree mean.
@@ -190,7 +190,7 @@ pub mod board {
     #[must_use]
     pub fn spoken(heard: usize, needed: u32, full: bool) -> String {
         let end = if full { ", enough" } else { "" };
-        format!("{heard} have spoken, {needed} are needed{end}")
+        format!("{heard} have voted, {needed} are needed{end}")
     }
 
     /// How many requests a box has.
@@ -276,20 +276,17 @@ pub mod hints {
         "The cluster is split. Ask for something on each side and see which can commit; then heal the links.";
 
     /// HotStuff, between two leaders.
-    pub const IN_TURN: &str = "Leaders take turns: the next one begins once it holds the votes of a quorum, or a quorum's word that the view has timed out.";
-    /// The hybrid, between the two rounds and PBFT.
-    pub const OPENING: &str = "The two rounds have ended and PBFT has not begun: each replica says what it holds, and the statements of a quorum decide what PBFT begins with.";
+    pub const IN_TURN: &str =
+        "Leaders take turns: the next one begins once it holds the votes of a quorum, or the timeouts of a quorum.";
 
     /// Some are in the new epoch, others on their way.
     #[must_use]
     pub fn epoch_begins(epoch: u64) -> String {
-        format!(
-            "Epoch {epoch} begins: each replica goes on in it once it holds the proof of how the one before has ended."
-        )
+        format!("Epoch {epoch} begins: each replica enters it once it holds the epoch's certificate.")
     }
 
     /// A view change.
-    pub const VIEW_CHANGE: &str = "Nobody leads now. Whoever waits too long for a request gives the view up; once a quorum does, the next leader begins.";
+    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the view up; once a quorum does, the next leader begins.";
 
     /// A leader, and operations, where nodes may lie.
     #[must_use]

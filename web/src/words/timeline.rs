@@ -52,8 +52,8 @@ pub mod marks {
 
     /// A band.
     #[must_use]
-    pub fn band(era: &str, band: &TermBand) -> String {
-        format!("{} · {} leads", face::term(era, band.epoch, band.term), band.leader)
+    pub fn band(protocol: quorumscope_lab::scenario::ProtocolName, band: &TermBand) -> String {
+        format!("{} · {} leads", face::term(protocol, band.epoch, band.term), band.leader)
     }
 
     /// A narrow band.

@@ -1,7 +1,11 @@
 //! What does the laboratory know about HotStuff?
 
+mod board;
+pub(crate) mod describe;
 mod explore;
 mod lies;
+pub(crate) mod messages;
+pub(crate) mod present;
 mod rival;
 pub mod setup;
 pub(crate) mod subject;

@@ -1,6 +1,10 @@
 //! What does the laboratory know about the hybrid?
 
+mod board;
+pub(crate) mod describe;
 mod explore;
 mod lies;
+pub(crate) mod messages;
+pub(crate) mod present;
 pub mod setup;
 pub(crate) mod subject;

@@ -19,7 +19,7 @@ use crate::sim::client::Wish;
 use crate::sim::epochs::is_of_voters;
 use crate::sim::subject::Subject;
 use crate::sim::world::World;
-use crate::trace::words;
+use crate::text;
 use crate::view::Liveness;
 
 /// What a client is to ask.
@@ -90,7 +90,7 @@ impl<P: Subject> World<P> {
             is_of_voters(change).map_err(CommandError::Value)?;
         }
         self.admit(command);
-        let asked = self.say(Some(index), words::change_of_members(node, change));
+        let asked = self.say(Some(index), text::change_of_members(node, change));
         match epoch {
             Some(epoch) => self.change_voters(index, asked, epoch, change.clone()),
             None => self.step_node(index, asked, Input::Reconfigure(change.clone())),

@@ -178,7 +178,7 @@ fn the_meter_rises_with_the_signs_on_a_liars_channel_and_says_whose_they_are() {
     let mut steps = Vec::new();
     let mut reasons = String::new();
     watch(ATTACK, 4_000, |view| {
-        let Some(threat) = view.nodes.get(&NodeId(2)).and_then(threat) else { return };
+        let Some(threat) = view.nodes.get(&NodeId(2)).and_then(|node| threat(view, node)) else { return };
         if steps.last() != Some(&threat.step) {
             steps.push(threat.step);
             reasons = threat.reasons;
@@ -187,9 +187,11 @@ fn the_meter_rises_with_the_signs_on_a_liars_channel_and_says_whose_they_are() {
     assert!(steps.starts_with(&[0, 1, 2, 3]), "{steps:?}");
     assert!(reasons.contains("on the channel of n1"), "{reasons}");
     let calm = watch(CALM, 900, |_| {});
-    let meters: Vec<u8> = calm.nodes.values().filter_map(threat).map(|threat| threat.step).collect();
+    let meters: Vec<u8> =
+        calm.nodes.values().filter_map(|node| threat(&calm, node)).map(|threat| threat.step).collect();
     assert_eq!(meters, [0; 3], "three run, and n1 has crashed by then");
-    assert!(watch(PBFT, 100, |_| {}).nodes.values().all(|node| threat(node).is_none()), "PBFT measures no threat");
+    let pbft = watch(PBFT, 100, |_| {});
+    assert!(pbft.nodes.values().all(|node| threat(&pbft, node).is_none()), "PBFT measures no threat");
 }
 
 #[test]

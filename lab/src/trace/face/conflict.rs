@@ -7,7 +7,7 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::entries::entry;
-use crate::trace::words::{conflict as words, fill, list};
+use crate::text::text;
 use crate::view::{NodeView, View};
 
 /// A place at which honest nodes have committed different entries.
@@ -15,7 +15,7 @@ use crate::view::{NodeView, View};
 pub struct Conflict {
     /// Which.
     pub index: LogIndex,
-    /// What stands there, and at whom; empty where nothing but the log times of entries differs.
+    /// The entries and their holders; empty where nothing but the log times of entries differs.
     pub sides: Vec<Side>,
     /// All of that, as a sentence.
     pub words: String,
@@ -33,7 +33,7 @@ pub struct Side {
 }
 
 impl Conflict {
-    /// What stands there at this node.
+    /// The entry of this node.
     #[must_use]
     pub fn at(&self, node: NodeId) -> Option<&Side> {
         self.sides.iter().find(|side| side.nodes.contains(&node))
@@ -64,7 +64,14 @@ pub fn conflict(view: &View) -> Option<Conflict> {
             return Some(told(index, sides));
         }
         if of_time.is_none() && held.windows(2).any(|pair| pair[0] != pair[1]) {
-            of_time = Some(Conflict { index, words: fill(words::TIMES, &[("index", &index)]), sides: Vec::new() });
+            of_time = Some(Conflict {
+                index,
+                words: text!(
+                    "Entry {index} differs: honest nodes hold the same command with different log times.",
+                    index
+                ),
+                sides: Vec::new(),
+            });
         }
     }
     of_time
@@ -76,11 +83,15 @@ fn committed(node: &NodeView) -> LogIndex {
 
 fn told(index: LogIndex, sides: Vec<Side>) -> Conflict {
     let side = |side: &Side| {
-        let holds = if side.nodes.len() == 1 { words::HOLDS } else { words::HOLD };
-        fill(holds, &[("nodes", &list(&side.nodes)), ("entry", &side.text)])
+        let holds = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
+        text!(holds, nodes = side.nodes, entry = side.text)
     };
     let told: Vec<String> = sides.iter().map(side).collect();
-    let words = fill(words::DIFFER, &[("index", &index), ("sides", &told.join(words::BUT))]);
+    let words = text!(
+        "Entry {index} differs: {sides}, and each counts its own as committed.",
+        index,
+        sides = told.join(", but ")
+    );
     Conflict { index, sides, words }
 }
 

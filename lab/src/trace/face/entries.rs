@@ -9,7 +9,7 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::change;
 
-use crate::trace::words::{face as words, fill, members as members_text};
+use crate::text::text;
 
 /// Longest short label of an entry, in characters: what a log cell can show.
 const MAX_LABEL: usize = 10;
@@ -42,57 +42,64 @@ pub struct EntryFace {
 #[must_use]
 pub fn entry(entry: &Entry) -> EntryFace {
     match entry.kind {
-        EntryKind::NoOp => {
-            EntryFace { class: EntryClass::NoOp, label: words::NO_OP.into(), text: words::NO_OP_TEXT.into() }
-        }
+        EntryKind::NoOp => EntryFace {
+            class: EntryClass::NoOp,
+            label: "no-op".into(),
+            text: "no-op: a new leader appends it to commit in its own term".into(),
+        },
         EntryKind::Configuration => {
             let (label, text) = match Membership::decode(&entry.payload) {
                 Some(members) => (
-                    if members.is_joint() { words::JOINT } else { words::CONFIGURATION },
-                    fill(words::MEMBERS_TEXT, &[("members", &members_text(&members))]),
+                    if members.is_joint() { "joint" } else { "members" },
+                    text!("the members from here on: {members}", members),
                 ),
-                None => (words::CONFIGURATION, words::CONFIGURATION_TEXT.into()),
+                None => ("members", "a change of the members".into()),
             };
             EntryFace { class: EntryClass::Configuration, label: label.into(), text }
         }
-        EntryKind::Tick => {
-            EntryFace { class: EntryClass::NoOp, label: words::TICK.into(), text: words::TICK_TEXT.into() }
-        }
+        EntryKind::Tick => EntryFace {
+            class: EntryClass::NoOp,
+            label: "tick".into(),
+            text: "tick: lets log time pass, so that what is due expires on all replicas at this entry".into(),
+        },
         EntryKind::Command => command(entry),
         EntryKind::Elided => EntryFace {
             class: EntryClass::Command,
-            label: words::ELIDED.into(),
-            text: fill(words::ELIDED_TEXT, &[("client", &entry.client)]),
+            label: "·".into(),
+            text: text!(
+                "a command of {client} for ranges that this node does not hold: only index, term and digest",
+                client = entry.client
+            ),
         },
     }
 }
 
 fn command(entry: &Entry) -> EntryFace {
-    let client: &dyn core::fmt::Display = &entry.client;
-    let session = |label, text| EntryFace {
-        class: EntryClass::Session,
-        label: fill(label, &[("client", client)]),
-        text: fill(text, &[("client", client)]),
-    };
+    let client = entry.client;
+    let session =
+        |label, text| EntryFace { class: EntryClass::Session, label: text!(label, client), text: text!(text, client) };
     let unreadable = |count: usize| EntryFace {
         class: EntryClass::Command,
-        label: fill(words::BYTES, &[("count", &count)]),
-        text: fill(words::BYTES_TEXT, &[("count", &count), ("client", client)]),
+        label: text!("{count} B", count),
+        text: text!("{count} bytes of {client} that are no known operation", count, client),
     };
     if change::is_marked(&entry.payload) {
-        let text = fill(words::CHANGE_TEXT, &[("client", client), ("number", &entry.number)]);
-        return EntryFace { class: EntryClass::Configuration, label: words::CONFIGURATION.into(), text };
+        let text =
+            text!("a change of the members (request {number} of {client})", client, number = entry.number.to_string());
+        return EntryFace { class: EntryClass::Configuration, label: "members".into(), text };
     }
     match Payload::decode(&entry.payload) {
-        Some(Payload::Open) => session(words::OPEN, words::OPEN_TEXT),
-        Some(Payload::Close) => session(words::CLOSE, words::CLOSE_TEXT),
+        Some(Payload::Open) => session("open {client}", "{client} opens its session"),
+        Some(Payload::Close) => session("close {client}", "{client} closes its session"),
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryFace {
                 class: EntryClass::Command,
                 label: shortened(&operation.label()),
-                text: fill(
-                    words::COMMAND_TEXT,
-                    &[("operation", &operation), ("number", &entry.number), ("client", client)],
+                text: text!(
+                    "{operation} (request {number} of {client})",
+                    operation = operation.to_string(),
+                    number = entry.number.to_string(),
+                    client
                 ),
             },
             None => unreadable(command.len()),

@@ -1,71 +1,89 @@
 //! Which shape, letter and name has each kind of message?
 //!
-//! A kind stands for a purpose and not for a type of one protocol, so that a
-//! legend fits all of them. Which message is of which kind, and what is told of
-//! it, is in `messages`.
+//! A kind stands for a purpose, so that protocols can share it. A protocol adds kinds with [`MessageKind::Own`].
 
 use quorumscope_core::types::Term;
 
 use super::subject::Subject;
-use crate::trace::words::face as words;
+use crate::protocols::ProtocolName;
+use crate::text::{Values, fill_texts};
 
-/// What a message is for. The order is that of a legend.
+/// How a kind of message is drawn and named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum MessageKind {
-    /// Carries entries.
-    Append,
-    /// Answers an append or a heartbeat.
-    AppendReply,
-    /// Says that the leader lives.
-    Heartbeat,
-    /// Asks for a vote.
-    VoteRequest,
-    /// Answers a vote request.
-    VoteReply,
-    /// Asks for a vote that would be given.
-    PreVoteRequest,
-    /// Answers a pre-vote.
-    PreVoteReply,
-    /// A client asks.
-    ClientRequest,
-    /// A client is answered.
-    ClientAnswer,
-    /// Carries a part of a snapshot.
-    Snapshot,
-    /// Says how much of a snapshot has arrived.
-    SnapshotReply,
-    /// A follower asks its leader for a read index.
-    ReadIndex,
-    /// Answers that.
-    ReadIndexReply,
-    /// The leader asks a follower to campaign.
-    TimeoutNow,
-    /// Requests that a node passes on to whoever leads.
-    Forwarded,
-    /// Gives requests their place; nodes that may lie vote on it.
-    Proposal,
-    /// The first vote.
-    Prepare,
-    /// The one vote where a block needs no second.
-    Vote,
-    /// The second vote.
-    Commit,
-    /// Proves that a quorum has voted.
-    Certificate,
-    /// Says which state a node has.
-    Checkpoint,
-    /// Leaves a view.
-    ViewChange,
-    /// Begins a view.
-    NewView,
-    /// Asks for what is missing.
-    Question,
-    /// Proves what somebody has missed.
-    Proof,
-    /// Says that nodes feel threatened.
-    Alarm,
-    /// Ends an instance of a protocol.
-    Stop,
+pub struct Look {
+    pub(crate) shape: Shape,
+    pub(crate) letter: &'static str,
+    pub(crate) style: Style,
+    /// Its name in the legend.
+    pub(crate) words: &'static str,
+    /// Its line in the help sheet.
+    pub(crate) help: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Style {
+    Filled,
+    Hollow,
+    /// Hollow, with a sign in place of the letter.
+    Answer,
+}
+
+macro_rules! kinds {
+    ($($kind:ident: $shape:ident, $letter:literal, $style:ident, $words:literal, $help:literal;)+) => {
+        /// What a message is for, in the order of a legend.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum MessageKind {
+            $(#[doc = $help] $kind,)+
+            /// A kind that one protocol defines for itself.
+            Own(&'static Look),
+        }
+
+        impl MessageKind {
+            const SHARED: &[Self] = &[$(Self::$kind),+];
+
+            fn row(self) -> &'static Look {
+                match self {
+                    $(Self::$kind => {
+                        &Look { shape: Shape::$shape, letter: $letter, style: Style::$style, words: $words, help: $help }
+                    })+
+                    Self::Own(look) => look,
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    Append: Square, "A", Filled, "append", "Raft, hybrid: append with entries";
+    AppendReply: Square, "A", Answer, "its answer", "its answer; hybrid: the acknowledgement";
+    Heartbeat: Dot, "", Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
+    VoteRequest: Diamond, "V", Filled, "vote request", "Raft: asks for a vote";
+    VoteReply: Diamond, "V", Answer, "its answer", "its answer; hybrid: a vote for the next term";
+    PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: would you vote for me?";
+    PreVoteReply: Triangle, "P", Answer, "its answer", "its answer";
+    ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
+    ClientAnswer: Pill, "C", Answer, "answer to a client", "its answer: +, −, or ? if the outcome is unknown";
+    Snapshot: Block, "S", Filled, "part of a snapshot", "a part of a snapshot, or of a proven state";
+    SnapshotReply: Block, "S", Answer, "its answer", "how much of it has come, or which part is wanted";
+    ReadIndex: Pill, "R", Filled, "read index wanted", "Raft: asks for a read index";
+    ReadIndexReply: Pill, "R", Answer, "its answer", "its answer";
+    TimeoutNow: Diamond, "T", Filled, "order to campaign", "Raft: order to campaign at once";
+    Forwarded: Pill, "F", Filled, "request, passed on", "requests that a node forwards to the leader";
+    Proposal: Square, "P", Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
+    Prepare: Diamond, "p", Hollow, "prepare", "PBFT: prepare";
+    Vote: Diamond, "v", Hollow, "vote", "HotStuff: vote for a block";
+    Commit: Diamond, "c", Filled, "commit", "PBFT: commit";
+    Certificate: Square, "Q", Hollow, "certificate", "HotStuff: a quorum's votes for a block (QC)";
+    Checkpoint: Block, "K", Hollow, "checkpoint",
+        "checkpoint: which state a replica has; also how an epoch or PBFT has ended";
+    ViewChange: Triangle, "V", Filled, "view change",
+        "PBFT: view change; HotStuff: timeout; hybrid: request for a later term";
+    NewView: Triangle, "N", Filled, "new view",
+        "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins";
+    Question: Dot, "", Hollow, "what is missing?", "a replica's status, or a request for missing data";
+    Proof: Square, "D", Hollow, "catch-up proof", "missing data with its proof; evidence of a lie; epoch certificates";
+    Alarm: Triangle, "!", Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
+    Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, the end of the two rounds";
 }
 
 /// The outline of a message.
@@ -92,7 +110,7 @@ pub enum Sign {
     Plus,
     /// No.
     Minus,
-    /// Nobody knows.
+    /// Unknown.
     Question,
 }
 
@@ -129,151 +147,85 @@ pub struct MessageFace {
     pub name: String,
     /// Its fields under the paper's names.
     pub fields: Vec<(&'static str, String)>,
+    /// What the sender tells the receiver: a template over `{from}`, `{to}`, `{name}` and the fields.
+    pub(crate) says: String,
 }
 
 impl MessageKind {
-    /// All kinds, in the order of a legend.
-    pub const ALL: [Self; 27] = [
-        Self::Append,
-        Self::AppendReply,
-        Self::Heartbeat,
-        Self::VoteRequest,
-        Self::VoteReply,
-        Self::PreVoteRequest,
-        Self::PreVoteReply,
-        Self::ClientRequest,
-        Self::ClientAnswer,
-        Self::Snapshot,
-        Self::SnapshotReply,
-        Self::ReadIndex,
-        Self::ReadIndexReply,
-        Self::TimeoutNow,
-        Self::Forwarded,
-        Self::Proposal,
-        Self::Prepare,
-        Self::Vote,
-        Self::Commit,
-        Self::Certificate,
-        Self::Checkpoint,
-        Self::ViewChange,
-        Self::NewView,
-        Self::Question,
-        Self::Proof,
-        Self::Alarm,
-        Self::Stop,
-    ];
+    /// The kinds of all protocols.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let own = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().kinds);
+        Self::SHARED.iter().copied().chain(own.copied().map(Self::Own))
+    }
 
-    /// What people call it.
+    /// Its name in the legend.
     #[must_use]
     pub fn words(self) -> &'static str {
-        match self {
-            Self::Append => words::APPEND,
-            Self::AppendReply => words::APPEND_REPLY,
-            Self::Heartbeat => words::HEARTBEAT,
-            Self::VoteRequest => words::VOTE_REQUEST,
-            Self::VoteReply => words::VOTE_REPLY,
-            Self::PreVoteRequest => words::PRE_VOTE,
-            Self::PreVoteReply => words::PRE_VOTE_REPLY,
-            Self::ClientRequest => words::CLIENT_REQUEST,
-            Self::ClientAnswer => words::CLIENT_ANSWER,
-            Self::Snapshot => words::SNAPSHOT,
-            Self::SnapshotReply => words::SNAPSHOT_REPLY,
-            Self::ReadIndex => words::READ_INDEX,
-            Self::ReadIndexReply => words::READ_INDEX_REPLY,
-            Self::TimeoutNow => words::TIMEOUT_NOW,
-            Self::Forwarded => words::FORWARDED,
-            Self::Proposal => words::PROPOSAL,
-            Self::Prepare => words::PREPARE,
-            Self::Vote => words::VOTE,
-            Self::Commit => words::COMMIT,
-            Self::Certificate => words::CERTIFICATE,
-            Self::Checkpoint => words::CHECKPOINT,
-            Self::ViewChange => words::VIEW_CHANGE,
-            Self::NewView => words::NEW_VIEW,
-            Self::Question => words::QUESTION,
-            Self::Proof => words::PROOF,
-            Self::Alarm => words::ALARM,
-            Self::Stop => words::STOP,
-        }
+        self.row().words
+    }
+
+    /// Its line in the help sheet.
+    #[must_use]
+    pub fn help(self) -> &'static str {
+        self.row().help
     }
 
     /// Outline, letter, and whether it is filled.
     #[must_use]
     pub fn look(self) -> (Shape, &'static str, bool) {
-        match self {
-            Self::Append => (Shape::Square, "A", true),
-            Self::AppendReply => (Shape::Square, "A", false),
-            Self::Heartbeat => (Shape::Dot, "", false),
-            Self::VoteRequest => (Shape::Diamond, "V", true),
-            Self::VoteReply => (Shape::Diamond, "V", false),
-            Self::PreVoteRequest => (Shape::Triangle, "P", true),
-            Self::PreVoteReply => (Shape::Triangle, "P", false),
-            Self::ClientRequest => (Shape::Pill, "C", true),
-            Self::ClientAnswer => (Shape::Pill, "C", false),
-            Self::Snapshot => (Shape::Block, "S", true),
-            Self::SnapshotReply => (Shape::Block, "S", false),
-            Self::ReadIndex => (Shape::Pill, "R", true),
-            Self::ReadIndexReply => (Shape::Pill, "R", false),
-            Self::TimeoutNow => (Shape::Diamond, "T", true),
-            Self::Forwarded => (Shape::Pill, "F", true),
-            Self::Proposal => (Shape::Square, "P", true),
-            Self::Prepare => (Shape::Diamond, "p", false),
-            Self::Vote => (Shape::Diamond, "v", false),
-            Self::Commit => (Shape::Diamond, "c", true),
-            Self::Certificate => (Shape::Square, "Q", false),
-            Self::Checkpoint => (Shape::Block, "K", false),
-            Self::ViewChange => (Shape::Triangle, "V", true),
-            Self::NewView => (Shape::Triangle, "N", true),
-            Self::Question => (Shape::Dot, "", false),
-            Self::Proof => (Shape::Square, "D", false),
-            Self::Alarm => (Shape::Triangle, "!", true),
-            Self::Stop => (Shape::Square, "X", true),
-        }
+        let look = self.row();
+        (look.shape, look.letter, look.style == Style::Filled)
     }
 
-    /// Whether it answers another one: an answer shows its sign, where it has one, in the place of its letter.
+    /// Whether it answers another message. An answer shows its sign in place of its letter.
     #[must_use]
     pub fn is_answer(self) -> bool {
-        match self {
-            Self::AppendReply
-            | Self::VoteReply
-            | Self::PreVoteReply
-            | Self::ClientAnswer
-            | Self::SnapshotReply
-            | Self::ReadIndexReply => true,
-            Self::Append
-            | Self::Heartbeat
-            | Self::VoteRequest
-            | Self::PreVoteRequest
-            | Self::ClientRequest
-            | Self::Snapshot
-            | Self::ReadIndex
-            | Self::TimeoutNow
-            | Self::Forwarded
-            | Self::Proposal
-            | Self::Prepare
-            | Self::Vote
-            | Self::Commit
-            | Self::Certificate
-            | Self::Checkpoint
-            | Self::ViewChange
-            | Self::NewView
-            | Self::Question
-            | Self::Proof
-            | Self::Alarm
-            | Self::Stop => false,
-        }
+        self.row().style == Style::Answer
     }
 
-    /// A message of this kind.
-    pub(super) fn face(
-        self,
-        sign: Option<Sign>,
-        term: Option<Term>,
-        name: String,
-        fields: Vec<(&'static str, String)>,
-    ) -> MessageFace {
+    /// A message of this kind. Its name is a template over its fields.
+    pub(crate) fn face(self, name: &str, fields: Values<'_>) -> MessageFace {
         let (shape, letter, filled) = self.look();
-        MessageFace { kind: self, shape, letter, filled, sign, term, subject: None, name, fields }
+        let face = MessageFace {
+            kind: self,
+            shape,
+            letter,
+            filled,
+            sign: None,
+            term: None,
+            subject: None,
+            name: String::new(),
+            fields: Vec::new(),
+            says: "{from} sends {to} “{name}”".into(),
+        };
+        face.with(fields).named(name)
+    }
+}
+
+impl MessageFace {
+    pub(crate) fn with(mut self, fields: Values<'_>) -> Self {
+        self.fields.extend(fields.iter().map(|(name, value)| (*name, value.text())));
+        self
+    }
+
+    pub(crate) fn named(self, template: &str) -> Self {
+        Self { name: fill_texts(template, &self.fields), ..self }
+    }
+
+    pub(crate) fn says(self, template: &str) -> Self {
+        Self { says: template.into(), ..self }
+    }
+
+    pub(crate) fn in_term(self, term: Term) -> Self {
+        Self { term: Some(term), ..self }
+    }
+
+    /// A reply that says yes or no.
+    pub(crate) fn granted(self, yes: bool) -> Self {
+        Self { sign: Some(if yes { Sign::Plus } else { Sign::Minus }), ..self }
+    }
+
+    pub(crate) fn about(self, subject: Subject) -> Self {
+        Self { subject: Some(subject), ..self }
     }
 }

@@ -11,28 +11,23 @@ mod board;
 mod board_tests;
 mod conflict;
 mod entries;
-mod epoch;
-mod hotstuff;
-mod hotstuff_board;
-mod hybrid;
-mod hybrid_board;
-mod kinds;
+pub(crate) mod kinds;
 mod messages;
 mod nodes;
 mod outcomes;
-mod pbft;
-mod pbft_board;
 mod subject;
 #[cfg(test)]
 mod tests;
 mod threat;
 mod verdict;
 
-pub use board::{Block, Board, Column, Grid, Group, Mark, Reached, Tree, board, board_kind};
+pub use super::present::peer;
+pub use board::{Block, Board, Cell, Column, Grid, Group, Heading, Mark, Reached, Row, Table, Tree, board, board_kind};
+pub(crate) use board::{heard_of, runs};
 pub use conflict::{Conflict, Side, conflict};
 pub use entries::{EntryClass, EntryFace, entry};
-pub use kinds::{MessageFace, MessageKind, Shape, Sign};
-pub use messages::{legend, message, peer};
+pub use kinds::{Look, MessageFace, MessageKind, Shape, Sign};
+pub use messages::{legend, message};
 pub use nodes::{
     Liars, Ring, RoleFace, liars, marked, members, part_words, picked, role, role_words, standing, term, timer_words,
     tricks, victims,

@@ -9,9 +9,9 @@ use quorumscope_core::record::{Endpoint, Role, TimerKind};
 use quorumscope_core::types::{NodeId, Term};
 
 use crate::adversary::Trick;
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
+use crate::text::text;
 use crate::trace::members::Part;
-use crate::trace::words::{face as words, fill, list, members as members_text, trick as trick_words};
 use crate::view::{Liveness, NodeView, View};
 
 /// The stroke of a node.
@@ -45,12 +45,11 @@ pub struct RoleFace {
 impl RoleFace {
     /// The same node where it has forgotten what it promised.
     pub(crate) fn with_new_disk(self) -> Self {
-        Self { ring: Ring::Small, words: words::NEW_DISK, ..self }
+        Self { ring: Ring::Small, words: "new disk, no vote", ..self }
     }
 
     /// The same node once its view is over and it has not heard so.
-    pub(crate) fn left_behind(self) -> Self {
-        let words = if self.words == words::PRIMARY { words::OLD_PRIMARY } else { words::OLD_LEADER };
+    pub(crate) fn left_behind(self, words: &'static str) -> Self {
         Self { ring: Ring::Plain, words, ..self }
     }
 }
@@ -59,26 +58,13 @@ impl RoleFace {
 #[must_use]
 pub fn role_words(role: Role) -> &'static str {
     match role {
-        Role::Follower => words::FOLLOWER,
-        Role::PreCandidate => words::PRE_CANDIDATE,
-        Role::Candidate => words::CANDIDATE,
-        Role::Leader => words::LEADER,
-        Role::Learner => words::LEARNER,
-        Role::Observer => words::OBSERVER,
-        Role::Edge => words::EDGE,
-    }
-}
-
-/// What a role is called where this protocol runs.
-fn words_of(protocol: ProtocolName, role: Role) -> &'static str {
-    match (protocol, role) {
-        (ProtocolName::Pbft, Role::Leader) => words::PRIMARY,
-        (ProtocolName::Pbft, Role::Follower) => words::BACKUP,
-        (ProtocolName::HotStuff | ProtocolName::Hybrid, Role::Follower) => words::REPLICA,
-        (ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid, Role::Learner) => words::NO_VOTE,
-        (ProtocolName::Raft | ProtocolName::Pbft | ProtocolName::HotStuff | ProtocolName::Hybrid, _) => {
-            role_words(role)
-        }
+        Role::Follower => "follower",
+        Role::PreCandidate => "pre-candidate",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+        Role::Learner => "learner",
+        Role::Observer => "observer",
+        Role::Edge => "edge",
     }
 }
 
@@ -93,11 +79,11 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace 
         Role::Learner | Role::Observer | Role::Edge => Ring::Small,
     };
     match liveness {
-        Liveness::Up => RoleFace { ring, votes, words: words_of(protocol, role) },
-        Liveness::Paused => RoleFace { ring: Ring::Paused, votes, words: words::PAUSED },
-        Liveness::Down => RoleFace { ring: Ring::Crossed, votes: false, words: words::DOWN },
-        Liveness::Crashed => RoleFace { ring: Ring::Crossed, votes: false, words: words::CRASHED },
-        Liveness::Broken => RoleFace { ring: Ring::Crossed, votes: false, words: words::BROKEN },
+        Liveness::Up => RoleFace { ring, votes, words: (protocol.presentation().role_words)(role) },
+        Liveness::Paused => RoleFace { ring: Ring::Paused, votes, words: "paused" },
+        Liveness::Down => RoleFace { ring: Ring::Crossed, votes: false, words: "not started" },
+        Liveness::Crashed => RoleFace { ring: Ring::Crossed, votes: false, words: "crashed" },
+        Liveness::Broken => RoleFace { ring: Ring::Crossed, votes: false, words: "stopped by itself" },
     }
 }
 
@@ -105,37 +91,66 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace 
 #[must_use]
 pub fn standing(look: RoleFace, part: Part) -> String {
     match (look.ring, part) {
-        (Ring::Small, Part::StandsBy) => words::STANDS_BY.into(),
-        (Ring::Small, Part::Retired) => words::RETIRED.into(),
+        (Ring::Small, Part::StandsBy) => "stands by, no vote".into(),
+        (Ring::Small, Part::Retired) => "retired, no vote".into(),
         // Who is down or behind does not know it.
-        (_, Part::Retired) => fill(words::RETIRED_TOO, &[("role", &look.words)]),
-        (_, Part::StandsBy) => fill(words::NO_VOTE_TOO, &[("role", &look.words)]),
+        (_, Part::Retired) => text!("{role}, retired", role = look.words),
+        (_, Part::StandsBy) => text!("{role}, no vote", role = look.words),
         (Ring::Crossed | Ring::Paused, _) | (_, Part::Voter | Part::Learner | Part::Observer | Part::Edge) => {
             look.words.into()
         }
-        (_, Part::Joining) => fill(words::JOINING, &[("role", &look.words)]),
-        (_, Part::Leaving) => fill(words::LEAVING, &[("role", &look.words)]),
-        (Ring::Small, Part::Spare) => words::SPARE.into(),
+        (_, Part::Joining) => text!("{role}, joining", role = look.words),
+        (_, Part::Leaving) => text!("{role}, leaving", role = look.words),
+        (Ring::Small, Part::Spare) => "not a member".into(),
         // A leader that has removed itself leads until that is committed.
-        (Ring::Crowned, Part::Spare) => fill(words::LEAVING, &[("role", &look.words)]),
-        // Whoever has left may not know it yet.
-        (Ring::Plain | Ring::Dashed, Part::Spare) => fill(words::LEFT, &[("role", &look.words)]),
+        (Ring::Crowned, Part::Spare) => text!("{role}, leaving", role = look.words),
+        // A removed node may not know it yet.
+        (Ring::Plain | Ring::Dashed, Part::Spare) => text!("{role}, not a member", role = look.words),
     }
 }
 
 /// What a node is called that lies, or that the cluster has convicted: what it seems to be, and that.
 #[must_use]
 pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
-    let marks = [(lies, words::LIAR), (convicted, words::CONVICTED)];
+    let marks = [(lies, "{role}, lies"), (convicted, "{role}, convicted")];
     let told = marks.into_iter().filter(|(is_so, _)| *is_so).map(|(_, mark)| mark);
-    told.fold(standing.to_owned(), |standing, mark| fill(mark, &[("role", &standing)]))
+    told.fold(standing.to_owned(), |standing, mark| text!(mark, role = standing))
 }
 
 /// How a node of this run could lie: the trick's name, as commands have it, and what it does. Empty where nodes believe
 /// each other.
 #[must_use]
 pub fn tricks(view: &View) -> Vec<(&'static str, &'static str)> {
-    Trick::of(view.runs()).map(|trick| (trick.name(), trick_words::of(trick))).collect()
+    Trick::of(view.runs()).map(|trick| (trick.name(), trick_words(trick))).collect()
+}
+
+fn trick_words(trick: Trick) -> &'static str {
+    match trick {
+        Trick::Twins => "two copies under one key, each of which talks to one side: it equivocates in everything",
+        Trick::Withhold => "it sends nothing to some nodes",
+        Trick::Delay => "it delays its messages",
+        Trick::Replay => "it replays old messages",
+        Trick::OtherCluster => "it signs its messages for another cluster",
+        Trick::Corrupt => "it flips bytes in its messages",
+        Trick::Repeat => "it sends each message many times",
+        Trick::Silent => "it says nothing at all",
+        Trick::Censor => "it ignores a client's requests",
+        Trick::Inflate => "it claims views far ahead",
+        Trick::Forge => "its certificates have made-up signatures of others",
+        Trick::FalseReply => "it sends clients false results",
+        Trick::HidePrepared => "its view changes hide what it prepared",
+        Trick::FalseNewView => "its new views do not follow from the view changes",
+        Trick::FalseAlarm => "it raises alarms without a threat",
+        Trick::BadParent => "its blocks follow one that is not the highest certified",
+        Trick::VoteTwice => "it votes for two blocks of one view",
+        Trick::VoteAll => "it votes for whatever is proposed",
+        Trick::ForgeRival => "it starts a rival chain with forged certificates",
+        Trick::SignThrice => "it starts a rival chain whose certificates repeat its own signature",
+        Trick::Rename => "it relabels an old certificate with a later view",
+        Trick::FalseTime => "it stamps its blocks with time zero",
+        Trick::FalseOpening => "it proposes a start for PBFT without stop statements",
+        Trick::FalseEnd => "it claims that PBFT ended with an empty state",
+    }
 }
 
 /// Whom a trick of these liars could be meant for, where it is not done to all alike: others that do not lie, or clients.
@@ -164,19 +179,13 @@ pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpo
 /// What a term is called: where protocols follow each other, each counts its own, and the later ones are named; so are
 /// epochs behind the first.
 #[must_use]
-pub fn term(era: &str, epoch: u64, term: Term) -> String {
+pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     let number = term.within_instance().0;
-    let name = match term.instance() % 3 {
-        // Protocols of views have one instance an epoch.
-        _ if era == words::VIEW => era,
-        // Each era of the hybrid has three: two rounds, the opening, PBFT.
-        0 => era,
-        1 => words::OPENING,
-        _ => words::PBFT,
-    };
+    let shown = protocol.presentation();
+    let name = (shown.inner_era)(term).unwrap_or(shown.era);
     match epoch {
         0 => format!("{name} {number}"),
-        _ => fill(words::OF_EPOCH, &[("epoch", &epoch), ("name", &name), ("number", &number)]),
+        _ => text!("epoch {epoch}, {name} {number}", epoch, name, number),
     }
 }
 
@@ -191,7 +200,7 @@ pub struct Liars {
     pub words: String,
 }
 
-/// The voters that lie in this run; `None` while nobody does.
+/// The voters that lie in this run; `None` while none does.
 #[must_use]
 pub fn liars(view: &View) -> Option<Liars> {
     let quorum = Byzantine::of(&view.voters, false);
@@ -201,11 +210,16 @@ pub fn liars(view: &View) -> Option<Liars> {
         return None;
     }
     let too_many = nodes.len() > quorum.faulty() as usize;
-    let lie = if nodes.len() == 1 { trick_words::LIES } else { trick_words::LIE };
-    let subject = fill(lie, &[("nodes", &list(&nodes))]);
-    let bound = if too_many { trick_words::TOO_MANY } else { trick_words::FEW };
+    let lie = if nodes.len() == 1 { "{nodes} lies" } else { "{nodes} lie" };
+    let subject = text!(lie, nodes);
+    let bound = if too_many {
+        "{they}, and at most {most} of {voters} may: nothing is promised any more, and honest nodes may come to \
+         disagree."
+    } else {
+        "{they}. Up to {most} of {voters} may, and everything that is promised still holds."
+    };
     let voters = quorum.voters().len();
-    let words = fill(bound, &[("they", &subject), ("most", &quorum.faulty()), ("voters", &voters)]);
+    let words = text!(bound, they = subject, most = quorum.faulty(), voters);
     Some(Liars { nodes, too_many, words })
 }
 
@@ -213,32 +227,32 @@ pub fn liars(view: &View) -> Option<Liars> {
 #[must_use]
 pub fn part_words(part: Part) -> &'static str {
     match part {
-        Part::Voter => words::VOTER,
-        Part::Joining => words::JOINING_VOTER,
-        Part::Leaving => words::LEAVING_VOTER,
-        Part::Learner => words::LEARNER,
-        Part::Observer => words::OBSERVER,
-        Part::Edge => words::EDGE,
-        Part::Spare => words::SPARE,
-        Part::StandsBy => words::STANDS_BY,
-        Part::Retired => words::RETIRED,
+        Part::Voter => "voter",
+        Part::Joining => "voter of the new half",
+        Part::Leaving => "voter of the old half",
+        Part::Learner => "learner",
+        Part::Observer => "observer",
+        Part::Edge => "edge",
+        Part::Spare => "not a member",
+        Part::StandsBy => "stands by, no vote",
+        Part::Retired => "retired, no vote",
     }
 }
 
 /// A configuration in words: `voters n1, n2; together with voters n3; learners n4`.
 #[must_use]
 pub fn members(members: &Membership) -> String {
-    members_text(members)
+    crate::text::members(members)
 }
 
 /// What a timer is called.
 #[must_use]
 pub fn timer_words(kind: TimerKind) -> &'static str {
     match kind {
-        TimerKind::Election => words::ELECTION_TIMER,
-        TimerKind::Heartbeat => words::HEARTBEAT_TIMER,
-        TimerKind::Request => words::REQUEST_TIMER,
-        TimerKind::Pacemaker => words::PACEMAKER_TIMER,
+        TimerKind::Election => "election timeout",
+        TimerKind::Heartbeat => "next heartbeat",
+        TimerKind::Request => "oldest request waits",
+        TimerKind::Pacemaker => "view is given up",
     }
 }
 
@@ -251,7 +265,7 @@ mod tests {
         let of = |of| standing(role(ProtocolName::Raft, Liveness::Up, of), Part::Spare);
         assert_eq!(of(Role::Leader), "leader, leaving");
         assert_eq!([Role::Follower, Role::Candidate].map(of), ["follower, not a member", "candidate, not a member"]);
-        assert_eq!(of(Role::Learner), words::SPARE);
+        assert_eq!(of(Role::Learner), "not a member");
     }
 
     #[test]
@@ -272,13 +286,13 @@ mod tests {
     #[test]
     fn a_term_is_counted_within_its_instance_and_later_instances_are_named() {
         let of = |era, epoch, instance, number| term(era, epoch, Term(number).in_instance(instance));
-        let hybrid = |epoch, instance, number| of(words::TERM, epoch, instance, number);
+        let hybrid = |epoch, instance, number| of(ProtocolName::Hybrid, epoch, instance, number);
         assert_eq!(
             [hybrid(0, 0, 7), hybrid(0, 1, 0), hybrid(0, 2, 3), hybrid(0, 3, 1)],
             ["term 7", "opening 0", "PBFT 3", "term 1"]
         );
         assert_eq!([hybrid(1, 6, 2), hybrid(2, 11, 3)], ["epoch 1, term 2", "epoch 2, PBFT 3"]);
-        let view = |epoch, number| of(words::VIEW, epoch, epoch, number);
+        let view = |epoch, number| of(ProtocolName::Pbft, epoch, epoch, number);
         assert_eq!([view(0, 7), view(1, 0), view(2, 3)], ["view 7", "epoch 1, view 0", "epoch 2, view 3"]);
     }
 

@@ -1,6 +1,6 @@
 //! What does a client know of its operation?
 //!
-//! An answer becomes a sign (yes, no, nobody knows) and a word. How the answer
+//! An answer becomes a sign (yes, no, unknown) and a word. How the answer
 //! looks on its way is in `messages`.
 
 use quorumscope_core::machine::kv::Answer;
@@ -10,7 +10,7 @@ use quorumscope_core::record::{Fate, Verdict};
 use quorumscope_core::types::NodeId;
 
 use super::kinds::Sign;
-use crate::trace::words::{face as words, fill};
+use crate::text::{Recorded, text};
 use crate::view::OperationView;
 
 /// What a client knows of an operation.
@@ -29,47 +29,51 @@ pub fn outcome(outcome: &Outcome) -> OutcomeFace {
         Outcome::Applied { result, .. } => applied(result),
         Outcome::Replied(reply) => applied(&reply.result),
         Outcome::NotLeader { leader } => OutcomeFace { sign: Sign::Minus, words: not_leader(*leader) },
-        Outcome::Overloaded => OutcomeFace { sign: Sign::Minus, words: words::OVERLOADED.into() },
-        Outcome::Unknown => OutcomeFace { sign: Sign::Question, words: words::UNKNOWN.into() },
-        Outcome::TooLarge { bytes, limit } => {
-            OutcomeFace { sign: Sign::Minus, words: fill(words::TOO_LARGE, &[("bytes", bytes), ("limit", limit)]) }
-        }
+        Outcome::Overloaded => OutcomeFace { sign: Sign::Minus, words: "overloaded".into() },
+        Outcome::Unknown => OutcomeFace { sign: Sign::Question, words: "unknown".into() },
+        Outcome::TooLarge { bytes, limit } => OutcomeFace {
+            sign: Sign::Minus,
+            words: text!("{bytes} bytes are too many, {limit} are allowed", bytes, limit),
+        },
         Outcome::Accepted { index, term } => {
             let term = term.within_instance().0;
-            OutcomeFace { sign: Sign::Question, words: fill(words::ACCEPTED, &[("index", index), ("term", &term)]) }
+            OutcomeFace {
+                sign: Sign::Question,
+                words: text!("entry {index} of term {term}, not yet safe", index, term),
+            }
         }
         Outcome::Read { how: ReadHow::Index | ReadHow::Lease, result, .. } => applied(result),
         Outcome::Read { how: ReadHow::Stale, result, .. } => {
             let OutcomeFace { sign, words: value } = applied(result);
-            OutcomeFace { sign, words: fill(words::STALE_VALUE, &[("value", &value)]) }
+            OutcomeFace { sign, words: text!("{value} (stale)", value) }
         }
     }
 }
 
 fn not_leader(leader: Option<NodeId>) -> String {
     match leader {
-        Some(leader) => fill(words::NOT_LEADER_HINT, &[("leader", &leader)]),
-        None => words::NOT_LEADER.into(),
+        Some(leader) => text!("not the leader, {leader} may be", leader),
+        None => "not the leader".into(),
     }
 }
 
 fn applied(result: &[u8]) -> OutcomeFace {
     let (sign, words) = match SessionAnswer::decode(result) {
-        Some(SessionAnswer::Opened(_)) => (Sign::Plus, words::OPENED.into()),
-        Some(SessionAnswer::Closed) => (Sign::Plus, words::CLOSED.into()),
+        Some(SessionAnswer::Opened(_)) => (Sign::Plus, "session opened".into()),
+        Some(SessionAnswer::Closed) => (Sign::Plus, "session closed".into()),
         Some(SessionAnswer::Result(bytes)) => match Answer::decode(&bytes) {
             Some(Answer::Value(Some(value))) => (Sign::Plus, value),
-            Some(Answer::Value(None)) => (Sign::Plus, words::NOTHING.into()),
-            Some(Answer::Refused(refusal)) => (Sign::Minus, fill(words::REFUSED, &[("reason", &refusal)])),
-            Some(Answer::Malformed) => (Sign::Minus, words::MALFORMED.into()),
-            None => (Sign::Plus, words::DONE.into()),
+            Some(Answer::Value(None)) => (Sign::Plus, Recorded::Nothing.to_string()),
+            Some(Answer::Refused(refusal)) => (Sign::Minus, text!("refused: {reason}", reason = refusal.to_string())),
+            Some(Answer::Malformed) => (Sign::Minus, "could not be read".into()),
+            None => (Sign::Plus, "done".into()),
         },
-        Some(SessionAnswer::NoSession) => (Sign::Minus, words::NO_SESSION.into()),
-        Some(SessionAnswer::Forgotten) => (Sign::Question, words::FORGOTTEN.into()),
-        Some(SessionAnswer::TooManyOutstanding) => (Sign::Minus, words::TOO_MANY.into()),
-        Some(SessionAnswer::Malformed) => (Sign::Minus, words::MALFORMED.into()),
-        Some(SessionAnswer::NotHere) => (Sign::Minus, words::NOT_HERE.into()),
-        None => (Sign::Plus, words::DONE.into()),
+        Some(SessionAnswer::NoSession) => (Sign::Minus, "no session, nothing was executed".into()),
+        Some(SessionAnswer::Forgotten) => (Sign::Question, "acknowledged before, result forgotten".into()),
+        Some(SessionAnswer::TooManyOutstanding) => (Sign::Minus, "too many unanswered requests".into()),
+        Some(SessionAnswer::Malformed) => (Sign::Minus, "could not be read".into()),
+        Some(SessionAnswer::NotHere) => (Sign::Minus, "not held by this node".into()),
+        None => (Sign::Plus, "done".into()),
     };
     OutcomeFace { sign, words }
 }
@@ -78,15 +82,15 @@ fn applied(result: &[u8]) -> OutcomeFace {
 #[must_use]
 pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     match &operation.told {
-        None if operation.heard.is_empty() => (None, words::PENDING),
-        None => (Some(Sign::Question), words::NOT_PROVEN),
-        Some((_, Verdict::Ok, _)) => (Some(Sign::Plus), words::DONE),
-        Some((_, Verdict::Failed, _)) => (Some(Sign::Minus), words::FAILED),
-        Some((_, Verdict::Unknown, _)) => (Some(Sign::Question), words::UNKNOWN),
+        None if operation.heard.is_empty() => (None, "waits for an answer"),
+        None => (Some(Sign::Question), "told, not proven"),
+        Some((_, Verdict::Ok, _)) => (Some(Sign::Plus), "done"),
+        Some((_, Verdict::Failed, _)) => (Some(Sign::Minus), "failed"),
+        Some((_, Verdict::Unknown, _)) => (Some(Sign::Question), "unknown"),
         Some((_, Verdict::Early, _)) => match operation.early {
-            Some(Fate::Safe) => (Some(Sign::Plus), words::SAFE_BY_NOW),
-            Some(Fate::Lost) => (Some(Sign::Minus), words::LOST),
-            Some(Fate::Open) | None => (Some(Sign::Question), words::NOT_YET_SAFE),
+            Some(Fate::Safe) => (Some(Sign::Plus), "told early, safe by now"),
+            Some(Fate::Lost) => (Some(Sign::Minus), "told early, and lost"),
+            Some(Fate::Open) | None => (Some(Sign::Question), "not yet safe"),
         },
     }
 }
@@ -94,5 +98,5 @@ pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
 /// Whether what a client was told is a machine's refusal. The store refuses nothing: there it would be a value.
 #[must_use]
 pub fn is_refusal(told: &str) -> bool {
-    told.starts_with(words::REFUSED_BEGINS)
+    matches!(Recorded::parse(told), Recorded::Refused(_))
 }

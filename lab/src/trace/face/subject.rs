@@ -5,15 +5,11 @@
 //! where it matters: two votes that differ in either are no disagreement.
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::record::Detail;
 use quorumscope_core::types::Term;
 
 use super::board::runs;
 use super::kinds::MessageFace;
 use crate::view::{Content, View};
-
-/// Before a sequence number, as it is written everywhere.
-pub(super) const SEQUENCE: &str = "s";
 
 /// What a proposal or a vote is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +18,7 @@ pub struct Subject {
     pub mark: &'static str,
     /// Its sequence number, or its view.
     pub place: u64,
-    /// The digest of what is to stand there.
+    /// The digest of the proposal.
     pub hash: Hash256,
 }
 
@@ -41,19 +37,13 @@ impl Subjects {
     #[must_use]
     pub fn at(view: &View) -> Self {
         let mut all = Vec::new();
-        // Elsewhere nobody votes on what stands at a place.
+        // Only a liar proposes two values for one position.
         if !view.may_lie() {
             return Self::default();
         }
         for node in view.nodes.values().filter(|node| runs(node)) {
-            if let Some(Detail::Pbft(replica)) = node.status.detail.as_deref() {
-                let slots = replica.slots.iter().filter_map(|slot| Some((slot.sequence.0, slot.hash?)));
-                all.extend(
-                    slots.map(|(place, hash)| {
-                        (instance(Some(node.status.term)), Subject { mark: SEQUENCE, place, hash })
-                    }),
-                );
-            }
+            let accepted = (view.presentation().subjects)(node);
+            all.extend(accepted.into_iter().map(|subject| (node.status.term.instance(), subject)));
         }
         for message in view.messages.values() {
             if let Content::Peer(message) = &message.content {
@@ -94,8 +84,8 @@ mod tests {
     #[test]
     fn votes_for_different_batches_have_different_tags_whoever_is_asked_first() {
         let vote = |place, hash| MessageFace {
-            subject: Some(Subject { mark: SEQUENCE, place, hash: Hash256([hash; 32]) }),
-            ..MessageKind::Prepare.face(None, Some(Term(0)), String::new(), Vec::new())
+            subject: Some(Subject { mark: "s", place, hash: Hash256([hash; 32]) }),
+            ..MessageKind::Prepare.face("", &[]).in_term(Term(0))
         };
         let votes = [vote(5, 9), vote(6, 1), vote(5, 2), vote(5, 9)];
         let tags = |subjects: &Subjects| votes.each_ref().map(|vote| subjects.tag(vote).expect("it votes"));

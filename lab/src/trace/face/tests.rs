@@ -12,7 +12,7 @@ use quorumscope_core::record::{AnyMessage, Endpoint, Role};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, Wall};
 
 use super::*;
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 use crate::view::{Content, Liveness, MessageView, View};
 
 fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {

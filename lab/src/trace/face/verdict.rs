@@ -1,14 +1,14 @@
 //! What has the cluster decided of a node that has lied?
 //!
-//! That a node lies is what whoever made the run knows. That it is convicted is
+//! That a node lies is what the scenario's author knows. That it is convicted is
 //! what the cluster knows: it has decided so like a request, and each node that
 //! applies the decision records it. The two are told apart everywhere.
 
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
 
-use crate::trace::words::evidence::{offence, verdict as words};
-use crate::trace::words::{fill, list};
+use crate::protocols::replica::describe::offence;
+use crate::text::text;
 use crate::view::{NodeView, View};
 
 /// A verdict.
@@ -30,9 +30,16 @@ pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictFace> {
         told.iter().any(|conviction| conviction.culprit == culprit)
     };
     let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node)).map(|(id, _)| *id).collect();
-    let values: [(&str, &dyn core::fmt::Display); 5] =
-        [("culprit", &culprit), ("offence", &what), ("paper", &paper), ("first", &seen.by), ("nodes", &list(&nodes))];
-    Some(VerdictFace { at: seen.at, words: fill(words::VERDICT, &values) })
+    let words = text!(
+        "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the verdict first; known to \
+         {nodes}.",
+        culprit,
+        offence = what,
+        paper,
+        first = seen.by,
+        nodes
+    );
+    Some(VerdictFace { at: seen.at, words })
 }
 
 #[cfg(test)]
@@ -66,8 +73,8 @@ mod tests {
         assert_eq!(view.convicted.len(), 1, "nodes that are not there are not convicted");
         let told = verdict(&view, NodeId(1)).expect("it is convicted");
         assert_eq!(told.at, Time(2));
-        let sentence = "The cluster has convicted n1: it spoke of two batches for one place of one view (PBFT §4.2). \
-                        n3 applied the verdict first; known to n3.";
+        let sentence = "The cluster has convicted n1: it signed two batches for one sequence number of one view (PBFT \
+                        §4.2). n3 applied the verdict first; known to n3.";
         assert_eq!(told.words, sentence, "n2 tells of another one by now");
         assert_eq!(verdict(&view, NodeId(2)), None);
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::scenario::{Run, Scenario};
-use crate::trace::why::question::why_committed;
+use quorumscope_core::record::Body;
 
 fn run(scenario: &str) -> (Vec<Record>, View) {
     let mut run = Run::new(&Scenario::from_toml(scenario).expect("a scenario")).expect("it can run");
@@ -49,9 +49,8 @@ fn in_pbft_the_commits_of_a_quorum_are_named() {
 
 #[test]
 fn in_hotstuff_it_is_the_three_chain() {
-    let run = run(
-        "name = \"chain\"\nprotocol = \"hotstuff\"\nnodes = 4\nseed = 4\nuntil = \"900ms\"\n[[step]]\nat = \"100ms\"\npropose = { set = { key = \"x\", value = \"1\" } }\n",
-    );
+    let run = run("name = \"chain\"\nprotocol = \"hotstuff\"\nnodes = 4\nseed = 4\nuntil = \"900ms\"\n[[step]]\nat = \
+                   \"100ms\"\npropose = { set = { key = \"x\", value = \"1\" } }\n");
     let sentence = told(&run, 2, 1);
     assert!(sentence.contains(" is committed at n2 by a three-chain: three certified blocks "), "{sentence}");
 }

@@ -6,7 +6,7 @@
 
 use quorumscope_core::types::Term;
 
-use super::{explain, question};
+use super::{committed, explain};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::trace::narrate;
 use crate::trace::timeline::Timeline;
@@ -44,7 +44,7 @@ fn no_sentence_shows_a_term_that_counts_over_instances() {
     assert!(later.count() > 0 && told > 1_000, "entries of later instances, and {told} sentences");
     for (id, node) in &view.nodes {
         for entry in &node.log {
-            let why = question::why_committed(core::iter::empty(), &view, *id, entry.index).expect("it is held");
+            let why = committed::why_committed(core::iter::empty(), &view, *id, entry.index).expect("it is held");
             assert!(!shows_a_raw_term(&why.sentence), "{}", why.sentence);
             let is_later = entry.term.instance() > 0;
             assert!(!is_later || !why.sentence.contains(&entry.term.to_string()), "{}", why.sentence);

@@ -4,37 +4,25 @@
 //! place in the papers ([`explain`]); the records that brought it about become a
 //! chain back to its origin ([`chain`]). Each sentence states only what its
 //! record holds; what a rule is for in general stands apart, as the principle.
-//! Questions that a person asks of a node or an entry are in [`question`].
+//! Questions that a person asks of a node or an entry are in [`role`], [`leader`] and [`committed`].
 //! Access is a closure, so that a timeline, a live source and a file serve alike.
 
-use quorumscope_core::protocols::raft;
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
-use crate::scenario::ProtocolName;
+use crate::protocols::ProtocolName;
 
 pub mod committed;
-mod epoch;
-mod event;
-mod evidence;
-mod ground;
-mod hotstuff;
-mod hybrid;
 #[cfg(test)]
 mod instance_tests;
-mod lead;
 pub mod leader;
-mod operator;
-mod pbft;
-pub mod question;
-mod record;
-mod role;
-pub mod rounds;
-mod said;
-mod snapshot;
-mod switch;
+pub mod role;
 
-pub(crate) use record::{Named, all_nodes, named, operation_of};
+/// Records up to the cursor, newest first.
+pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;
+
+/// Finds a record by its id.
+pub type Lookup<'f, 'a> = &'f dyn Fn(RecordId) -> Option<&'a Record>;
 
 /// Longest chain of causes that is followed: more than a person reads.
 pub const MAX_LINKS: usize = 64;
@@ -87,26 +75,37 @@ pub struct Chain {
     pub origin: Origin,
 }
 
-impl Explanation {
-    fn of(sentence: String) -> Self {
-        Self { sentence, ..Self::default() }
-    }
+/// The record that answers a question, and its words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answer {
+    /// Where to jump, and where the chain of causes starts.
+    pub record: RecordId,
+    /// In words.
+    pub explanation: Explanation,
+}
 
-    fn because(mut self, principle: &'static str, paper: &'static str) -> Self {
-        self.principle = principle;
-        self.paper = paper;
-        self
-    }
+/// What a leader knows of the rounds of its term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rounds {
+    /// The latest one that it has sent.
+    pub latest: u64,
+    /// Who answered last which round, and when that arrived; sorted by node.
+    pub heard: Vec<(NodeId, u64, Time)>,
+    /// The latest one that a quorum has answered, and when it was sent.
+    pub proven: Option<(u64, Time)>,
+}
 
-    fn by(mut self, rules: &[raft::Rule]) -> Self {
-        self.rules.extend(rules.iter().map(|rule| rule.name()));
-        self
-    }
-
-    fn with(mut self, values: impl IntoIterator<Item = (&'static str, String)>) -> Self {
-        self.values.extend(values);
-        self
-    }
+/// Why `message` (named by the record that sent it) was lost.
+#[must_use]
+pub fn why_lost<'a>(
+    mut newest_first: impl Iterator<Item = &'a Record>,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    protocol: ProtocolName,
+    message: RecordId,
+) -> Option<Answer> {
+    let record =
+        newest_first.find(|record| matches!(record.body, Body::Dropped { message: lost, .. } if lost == message))?;
+    Some(Answer { record: record.id, explanation: explain(record, protocol, lookup) })
 }
 
 /// What `record` says in a run of `protocol`. `lookup` finds the sending of messages that it names.
@@ -116,7 +115,7 @@ pub fn explain<'a>(
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
 ) -> Explanation {
-    record::explain(record, protocol, &lookup)
+    super::record::describe(record, protocol.presentation(), &lookup, true).to_explanation()
 }
 
 /// The record `id` and all that brought it about, back to the origin.
@@ -146,9 +145,9 @@ pub fn chain<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::event::{Event, Refusal};
-    use quorumscope_core::protocols::raft::{Message, RequestVote};
-    use quorumscope_core::record::{AnyMessage, Body};
+    use quorumscope_core::event::Refusal;
+    use quorumscope_core::protocols::raft::{Event, Message, RequestVote};
+    use quorumscope_core::record::AnyMessage;
     use quorumscope_core::types::{LogIndex, Mono, Term};
 
     fn record(sequence: u64, cause: Option<u64>, node: u32, body: Body) -> Record {
@@ -166,19 +165,19 @@ mod tests {
         let request =
             RequestVote { term: Term(2), last_log_index: LogIndex(5), last_log_term: Term(1), transfer: false };
         let message = AnyMessage::Raft(Message::RequestVote(request));
-        let decided = Event::Raft(raft::Event::VoteDecided {
+        let decided = Event::VoteDecided {
             pre_vote: false,
             term: Term(2),
             candidate: NodeId(5),
             candidate_last: (LogIndex(5), Term(1)),
             own_last: (LogIndex(7), Term(1)),
             refusal: Some(Refusal::LogBehind),
-        });
+        };
         vec![
             record(1, None, 5, Body::DeadlineReached),
             record(2, Some(1), 5, Body::Sent { to: NodeId(4), message, after: None }),
             record(3, Some(2), 4, Body::Delivered { message: RecordId { origin: NodeId(0), sequence: 2 } }),
-            record(4, Some(3), 4, Body::Noted(decided)),
+            record(4, Some(3), 4, Body::Noted(decided.into())),
         ]
     }
 

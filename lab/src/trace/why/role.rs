@@ -1,25 +1,16 @@
-//! Why is a node what it is: down, without a vote, stopped, or in its role?
+//! Why does a node have its role?
 //!
-//! Four questions with four kinds of answers. A node that is down is so since its
-//! crash. One without a vote is what the change of voters made of it, however
-//! often it has started since. One that has stopped has said so, and keeps to it
-//! after a restart. Everything else is made by elections, views and terms. Newer
-//! records that say the same again, or speak of another instance of the protocol,
-//! are passed over. Where no record tells there is no answer.
+//! A node that is down is explained by its crash. A node without a vote is explained by the reconfiguration that removed
+//! the vote, across restarts. For a voter, `describe` marks the events that change roles.
 
-use quorumscope_core::event::Event;
-use quorumscope_core::protocols::hybrid::{self, Phase, rounds};
-use quorumscope_core::protocols::{hotstuff, pbft, raft};
-use quorumscope_core::record::{Body, Detail, Record, Role};
-use quorumscope_core::replica::epoch;
+use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId};
 
-use super::question::Answer;
-use super::{Explanation, explain};
+use super::{Answer, Records, explain};
+use crate::protocols::replica::describe::OPERATOR;
+use crate::trace::describe::{Description, RoleCause, with};
 use crate::trace::members::Part;
-use crate::trace::words::epoch::{paper, principle};
-use crate::trace::words::{fill, list, question as text};
-use crate::view::{Liveness, NodeView, View};
+use crate::view::{Liveness, View};
 
 /// Why `node` is what `view` shows it to be. `newest_first` are the records that made this view.
 #[must_use]
@@ -30,7 +21,7 @@ pub fn why_role<'a>(
     node: NodeId,
 ) -> Option<Answer> {
     let shown = view.nodes.get(&node)?;
-    let (part, phase) = (view.part(node), phase(shown));
+    let part = view.part(node);
     let has_vote = matches!(part, Part::Voter | Part::Joining | Part::Leaving)
         && !matches!(shown.status.role, Role::Learner | Role::Observer | Role::Edge);
     let own = |record: &&Record| record.node == Some(node);
@@ -43,40 +34,37 @@ pub fn why_role<'a>(
         Liveness::Up if view.has_no_say(shown) => {
             newest_first.find(|record| own(record) && matches!(record.body, Body::Started { .. }))
         }
-        Liveness::Up if !has_vote => of_part(newest_first, view, node),
-        Liveness::Up => match phase {
-            Some(Phase::Stopped | Phase::Opened) => of_stop(newest_first.filter(own)),
-            Some(Phase::Rounds | Phase::Bft) | None => of_role(newest_first.filter(own), phase),
-        },
+        Liveness::Up if !has_vote => membership_cause(newest_first, view, node),
+        Liveness::Up => (view.presentation().role_cause)(&mut newest_first.filter(own), shown),
     }?;
     let explanation = match &record.body {
-        Body::Began(began) => {
-            let sentence = fill(text::STANDS_BY, &[("node", &node), ("voters", &list(&began.voters))]);
-            Explanation::of(sentence).because(principle::OPERATOR, paper::EPOCHS)
-        }
+        Body::Began(began) => with!(Description::new(node, true), voters = began.voters)
+            .says("{node} stands by: the run began with the votes of {voters}.")
+            .because(OPERATOR)
+            .to_explanation(),
         _ => explain(record, view.runs(), lookup),
     };
     Some(Answer { record: record.id, explanation })
 }
 
-fn phase(shown: &NodeView) -> Option<Phase> {
-    match shown.status.detail.as_deref() {
-        Some(Detail::Hybrid(replica)) => Some(replica.phase),
-        Some(Detail::Pbft(_) | Detail::HotStuff(_)) | None => None,
-    }
-}
-
 /// What took the vote, or never gave one: the first of the latest configurations that say the same of the node. It may
-/// not have heard of that itself; then somebody else has.
-fn of_part<'a>(newest_first: impl Iterator<Item = &'a Record>, view: &View, node: NodeId) -> Option<&'a Record> {
+/// not have heard of that itself; then another node has.
+fn membership_cause<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    view: &View,
+    node: NodeId,
+) -> Option<&'a Record> {
     let part = view.part(node);
-    let mut by_itself = Run::default();
-    let mut by_others = Run::default();
+    let mut by_itself = Streak::default();
+    let mut by_others = Streak::default();
     let mut latest = None;
     for record in newest_first {
         let says = match &record.body {
-            Body::Noted(Event::Raft(raft::Event::MembershipActs { members, .. })) => Part::of(node, members) == part,
-            Body::Noted(Event::Epoch(epoch::Event::Begun { voters, .. })) => !voters.contains(&node),
+            _ if let Some(members) = Description::facts(record).and_then(|facts| facts.members) => match view.may_lie()
+            {
+                true => !members.is_voter(node),
+                false => Part::of(node, &members) == part,
+            },
             Body::Began(began) if view.may_lie() => !began.voters.contains(&node),
             _ => {
                 let starts = record.node == Some(node) && matches!(record.body, Body::Started { .. });
@@ -99,12 +87,12 @@ fn of_part<'a>(newest_first: impl Iterator<Item = &'a Record>, view: &View, node
 
 /// The earliest of the newest records that say the same.
 #[derive(Default)]
-struct Run<'a> {
+struct Streak<'a> {
     first: Option<&'a Record>,
     is_over: bool,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Streak<'a> {
     fn take(&mut self, record: &'a Record, says: bool) {
         self.is_over |= !says;
         if !self.is_over {
@@ -113,71 +101,18 @@ impl<'a> Run<'a> {
     }
 }
 
-/// What ended the two rounds for a node: it keeps to it through restarts, until PBFT begins.
-fn of_stop<'a>(newest_first: impl Iterator<Item = &'a Record>) -> Option<&'a Record> {
-    let mut latest = None;
-    for record in newest_first {
-        match &record.body {
-            Body::Noted(Event::Hybrid(hybrid::Event::Stopped { .. })) => return Some(record),
-            Body::Noted(Event::Rounds(rounds::Event::Stopped { .. })) | Body::Started { .. } => {
-                latest = latest.or(Some(record));
-            }
-            _ => {}
-        }
-    }
-    latest
-}
-
-/// What made a role. What a protocol recovers tells most where the node has started; where an instance begins, in
-/// another epoch or phase, that is the cause.
-fn of_role<'a>(newest_first: impl Iterator<Item = &'a Record>, phase: Option<Phase>) -> Option<&'a Record> {
+/// A node's latest change of role since it started; else its recovery, else the start itself.
+pub(crate) fn latest_change<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     let mut recovered = None;
     for record in newest_first {
-        match &record.body {
-            Body::Started { .. } => return recovered.or(Some(record)),
-            Body::Noted(event) => match makes(event, phase) {
-                Makes::Role => return Some(record),
-                Makes::Start => recovered = recovered.or(Some(record)),
-                Makes::Nothing => {}
-            },
-            _ => {}
+        match Description::facts(record).and_then(|facts| facts.role) {
+            Some(RoleCause::Change) => return Some(record),
+            Some(RoleCause::Recovery) => recovered = recovered.or(Some(record)),
+            None if matches!(record.body, Body::Started { .. }) => return recovered.or(Some(record)),
+            None => {}
         }
     }
     recovered
-}
-
-/// What an event does to a role.
-enum Makes {
-    Role,
-    /// The state after a start, or at the beginning of an instance.
-    Start,
-    Nothing,
-}
-
-/// Elections make a role in Raft. Where leaders take turns it is the view or the term that a replica takes part in; in
-/// the hybrid that of its phase, for others run beside it.
-fn makes(event: &Event, phase: Option<Phase>) -> Makes {
-    let in_rounds = phase != Some(Phase::Bft);
-    let in_pbft = phase != Some(Phase::Rounds);
-    match event {
-        Event::Raft(raft::Event::BecameFollower { .. })
-        | Event::Raft(raft::Event::BecamePreCandidate { .. })
-        | Event::Raft(raft::Event::BecameCandidate { .. })
-        | Event::Raft(raft::Event::BecameLeader { .. })
-        | Event::HotStuff(hotstuff::Event::ViewEntered { .. })
-        | Event::Epoch(epoch::Event::Begun { .. })
-        | Event::Hybrid(
-            hybrid::Event::Stopped { .. } | hybrid::Event::Switched { .. } | hybrid::Event::Returned { .. },
-        ) => Makes::Role,
-        Event::Pbft(pbft::Event::ViewChangeBegan { .. } | pbft::Event::ViewEntered { .. }) if in_pbft => Makes::Role,
-        Event::Rounds(rounds::Event::TermAdopted { .. } | rounds::Event::TermEntered { .. }) if in_rounds => {
-            Makes::Role
-        }
-        Event::Raft(raft::Event::Recovered { .. }) => Makes::Start,
-        Event::Pbft(pbft::Event::Recovered { .. }) if in_pbft => Makes::Start,
-        Event::Rounds(rounds::Event::Recovered { .. }) if in_rounds => Makes::Start,
-        _ => Makes::Nothing,
-    }
 }
 
 #[cfg(test)]

@@ -3,13 +3,22 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::edge::Edge;
-use quorumscope_core::event::FollowerReason;
+use quorumscope_core::event::{Event, FollowerReason};
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hybrid::Phase;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::record::Detail;
 use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, Mono, Term, Time, Wall};
 
 use super::*;
 use crate::scenario::{Run as ScenarioRun, Scenario};
+use crate::trace::why::Explanation;
+use crate::view::NodeView;
+
+fn phase(node: &NodeView) -> Option<Phase> {
+    if let Detail::Hybrid(replica) = node.status.detail.as_deref()? { Some(replica.phase) } else { None }
+}
 
 fn record(sequence: u64, node: u32, body: Body) -> Record {
     Record {
@@ -165,7 +174,7 @@ fn taken(text: &str, node: u32, millis: u64) -> Explanation {
 fn whose_vote_was_taken_has_none_because_of_the_change_of_voters() {
     for text in [PBFT, HOTSTUFF] {
         let why = taken(text, 4, 4_500);
-        assert!(why.sentence.starts_with("n4 has no vote in epoch 1, which begins behind "), "{}", why.sentence);
+        assert!(why.sentence.starts_with("n4 has no vote in epoch 1, which begins after "), "{}", why.sentence);
         assert_eq!(why.rules, ["epoch.link-of-quorum"]);
     }
     let (records, view) = until(HYBRID, 19_000);
@@ -218,7 +227,7 @@ fn in_pbft_after_a_switch_and_in_two_rounds_after_a_return_the_role_is_of_that_i
     let (records, view) = until(HYBRID, 4_000);
     let sentence = told(&records, &view, 3).explanation.sentence;
     assert!(["goes on with PBFT", "view "].iter().any(|part| sentence.contains(part)), "{sentence}");
-    assert!(!sentence.contains("what its store holds"), "{sentence}");
+    assert!(!sentence.contains("from its store: "), "{sentence}");
 }
 
 /// Each protocol keeps other promises through a crash.

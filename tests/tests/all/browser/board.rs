@@ -202,7 +202,7 @@ async fn convict(page: &Page, server: &Server) {
     let name = named(page, "[data-node=n1]").await;
     assert!(name.contains(", lies, convicted"), "{name}");
     let title = text(page, "[data-testid=convicted-n1] title").await;
-    let sentence = "The cluster has convicted n1: it acknowledged two histories at one place of one term";
+    let sentence = "The cluster has convicted n1: it acknowledged two histories for one sequence number of one term";
     assert!(title.starts_with(sentence), "{title}");
     let legend = text(page, ".legend").await;
     assert!(legend.contains("convicted"), "{legend}");

@@ -206,7 +206,7 @@ fn a_change_that_leaves_nobody_a_vote_is_refused_in_one_sentence_and_can_be_mend
         }
         page.click("ask-change").await;
         let refused = page.until("a refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
-        assert!(refused.notices[0].text.contains("nobody would have a vote"), "{:?}", refused.notices);
+        assert!(refused.notices[0].text.contains("would leave no voter"), "{:?}", refused.notices);
         assert_eq!(
             page.read::<String>("return document.querySelector('[data-testid=wanted-n3]').value").await,
             "remove"
@@ -231,7 +231,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
         page.until("the help", |seen| seen.help).await;
         let messages: usize =
             page.read("return document.querySelectorAll('[data-testid=help-messages] dt svg').length").await;
-        assert_eq!(messages, MessageKind::ALL.len());
+        assert_eq!(messages, MessageKind::all().count());
         let help = text(page, "[data-testid=help]").await;
         for sign in ["squiggle", "horned mask", "≠ at a node", "§ at a node", "⚑", "⇄"] {
             assert!(help.contains(sign), "{sign}");

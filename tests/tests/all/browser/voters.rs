@@ -56,7 +56,7 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     let why: Vec<String> =
         page.read("return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)").await;
     assert!(
-        why.iter().any(|why| why.starts_with("Why do n1, n2, n3, n5 vote?") && why.contains("epoch 1 behind")),
+        why.iter().any(|why| why.starts_with("Why do n1, n2, n3, n5 vote?") && why.contains("epoch 1 after")),
         "{why:?}"
     );
     picture("4-inspector").await;

@@ -1,0 +1,182 @@
+//! What does each event of HotStuff mean?
+
+use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
+
+use super::present::PRESENTATION;
+use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
+use crate::text::Count::{Blocks, Bytes, Requests};
+use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, with};
+use crate::trace::lanes::Track;
+
+const ROTATE: Basis =
+    Basis("Every view has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
+const CHAIN: Basis = Basis(
+    "Each block carries the certificate of its parent: one vote serves three phases of three blocks.",
+    "HotStuff §5",
+);
+const VOTE: Basis = Basis(
+    "A replica votes once a view, and only for what its lock allows, so that no two blocks of a view get a \
+     certificate.",
+    "HotStuff §5, Algorithm 1",
+);
+const LOCK: Basis = Basis(
+    "A replica locks on a certified block with a certified child. Only a later certificate lets it leave that branch.",
+    "HotStuff §5, Algorithm 1",
+);
+const ONE_VOTE: Basis = Basis("Two votes in one view could certify two blocks.", "HotStuff §5, Algorithm 1");
+const LOG_TIME: Basis =
+    Basis("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
+const BOUNDED: Basis =
+    Basis("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
+const CERTIFICATE: Basis =
+    Basis("While at most f lie, two quorums share an honest replica, and that one votes once a view.", "HotStuff §4.2");
+pub(crate) const COMMIT: Basis = Basis(
+    "Three certified blocks in consecutive views lock a quorum, so no other branch can be certified.",
+    "HotStuff §5, Theorem 2",
+);
+const CONSECUTIVE: Basis =
+    Basis("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
+const TIMEOUT: Basis =
+    Basis("A quorum gives up a view that makes no progress. The timeout doubles, up to a bound.", "DiemBFT v4 §3.3");
+const LAST_VOTE: Basis = Basis(
+    "A timeout carries its sender's last vote and highest certificate, so a silent leader loses no votes.",
+    "DiemBFT v4 §3.3",
+);
+const FETCH: Basis = Basis("A certificate proves that honest replicas have the block, so others can fetch it.", "");
+
+const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks follow each \
+                        other directly, the first of view {view}, and commit that one with all before it.";
+
+const BLOCK: Track = Track::new("view {number}", &["propose", "vote"]);
+
+pub(crate) fn describe(event: &Event, out: &mut Description) {
+    match event {
+        Event::ViewEntered { view, leader, reason } => {
+            with!(out, view, leader).says("{node} entered view {view}, led by {leader}: {reason}.").because(ROTATE);
+            match reason {
+                ViewReason::Started => {
+                    out.says("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
+                }
+                ViewReason::Certificate => {
+                    out.reason("the view before has a certificate").cites("HotStuff §4.4; DiemBFT v4 §3.3")
+                }
+                ViewReason::TimeoutCertificate => out.reason("a quorum has given up the view before"),
+                ViewReason::Alone => out.reason("its own timer ran out"),
+            };
+            out.role(RoleCause::Change).succession(Succession::TurnOf(*leader))
+        }
+        Event::Proposed { view, block, justify, requests } => {
+            with!(out, view, block, justify, requests = Requests(*requests))
+                .says(
+                    "{node}, the leader of view {view}, proposed block {block} with {requests}; its parent is \
+                     certified in view {justify}.",
+                )
+                .detail("{node} proposed block {block} in view {view}")
+                .because(CHAIN)
+                .step(&BLOCK, *view, view.0, 0)
+        }
+        Event::Voted { view, block, justify, lock } => with!(out, view, block, justify, lock)
+            .says(
+                "{node} voted for block {block} of view {view}: its parent's certificate is of view {justify}, the \
+                 lock of view {lock}.",
+            )
+            .because(VOTE)
+            .step(&BLOCK, *view, view.0, 1),
+        Event::VoteRefused { view, block, reason } => {
+            with!(out, view, block)
+                .says("{node} did not vote for block {block} of view {view}: {reason}.")
+                .headline("{node} did not vote for {block}");
+            match reason {
+                VoteRefusal::Voted { voted } => {
+                    with!(out, voted).reason("it votes only in views after {voted}").because(ONE_VOTE)
+                }
+                VoteRefusal::Unsafe { justify, lock } => with!(out, justify, lock)
+                    .reason("the block leaves its lock (view {lock}) without a later certificate (view {justify})")
+                    .because(LOCK),
+                VoteRefusal::LogTime { stamp, clock } => with!(out, stamp, clock)
+                    .reason("its log time {stamp} µs is implausible at {clock} µs")
+                    .because(LOG_TIME),
+                VoteRefusal::Equivocation => {
+                    out.reason("the leader has proposed another block in this view").because(ONE_VOTE)
+                }
+                VoteRefusal::TooLong => {
+                    out.reason("it has requests, and too many blocks before it are not committed").because(BOUNDED)
+                }
+            }
+        }
+        Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
+            with!(out, view, block, voter, have, needed)
+                .clause("source", if *in_timeout { ", from a timeout" } else { "" })
+                .says("{node} has the vote of {voter} for block {block} of view {view}{source}: {have} of {needed}.")
+                .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
+                .cites(CERTIFICATE.1)
+        }
+        Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
+            .says("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
+            .detail("{node} certified block {block} of view {view}")
+            .because(CERTIFICATE)
+            .step(&BLOCK, *view, view.0, 2),
+        Event::HighCertificate { view, block } => with!(out, view, block)
+            .says("The highest certificate that {node} knows is that of block {block}, view {view}.")
+            .because(CHAIN),
+        Event::Locked { view, block } => with!(out, view, block)
+            .says("{node} is locked on block {block} of view {view}: it has a certified child.")
+            .detail("{node} is locked on view {view}")
+            .because(LOCK),
+        Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
+            .says("{node} committed block {block} of view {view}, {blocks} at once: its log ends at index {index} now.")
+            .detail("{node} committed block {block} of view {view}")
+            .because(COMMIT)
+            .proves(Proof::EntriesThrough(*index, BY_CHAIN)),
+        Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
+            .says("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
+            .detail("{node} commits nothing: the three views are not consecutive")
+            .because(CONSECUTIVE),
+        Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
+            .says(match others {
+                0 => "{node} gave view {view} up after {waited}.",
+                _ => "{node} gave view {view} up after {waited}: {others} others had done so.",
+            })
+            .headline("{node} gave view {view} up")
+            .because(TIMEOUT)
+            .succession(Succession::GaveUp),
+        Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
+            .says("{node} has the timeout of {voter} for view {view}: {have} of {needed}.")
+            .because(LAST_VOTE),
+        Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
+            .says("{node} has a quorum's timeouts for view {view}; their highest certificate is of view {highest}.")
+            .detail("{node}: a quorum has given view {view} up")
+            .because(TIMEOUT),
+        Event::FetchBegan { block, view, from } => with!(out, block, view, from)
+            .says("{node} lacks block {block}, certified in view {view}, and asked {from} for it.")
+            .detail("{node} asked {from} for block {block}")
+            .because(FETCH),
+        Event::Fetched { blocks, view } => with!(out, view, blocks = Blocks(*blocks))
+            .says("{node} got {blocks} that it lacked, the newest of view {view}.")
+            .because(FETCH),
+        Event::CheckpointStable { index, signers } => with!(out, index, signers)
+            .says("The checkpoint at entry {index} is stable at {node}: {signers} have signed it.")
+            .detail("{node}: the checkpoint at entry {index} is stable")
+            .because(CHECKPOINT),
+        Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
+            .says("{node} fetches the state of the checkpoint at entry {index} from {from}: {bytes}.")
+            .headline("{node} fetches the state after entry {index} from {from}")
+            .because(CHECKPOINT),
+        Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
+        Event::StateInstalled { index } => with!(out, index)
+            .says("{node} installed the checkpoint at entry {index}.")
+            .headline("{node} took over the state after entry {index}")
+            .because(CHECKPOINT),
+        Event::Ignored { from, reason } => {
+            with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {
+                IgnoreReason::NotAVoter => "it does not vote",
+                IgnoreReason::Outdated => "it is about a view that is over",
+                IgnoreReason::Malformed => "it is malformed",
+                IgnoreReason::NotTheLeader => "it does not lead that view",
+                IgnoreReason::CertificateOfAnotherView => "its certificate is of another view than the block",
+                IgnoreReason::NotAsked => "it was not asked for",
+            })
+        }
+        Event::Forged { from } => forged(*from, out),
+    };
+}

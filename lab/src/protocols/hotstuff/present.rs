@@ -1,0 +1,24 @@
+//! How do the surfaces show HotStuff?
+
+use quorumscope_core::rules::Rule;
+
+use super::{board, describe};
+use crate::protocols::replica::present as shared;
+use crate::trace::describe::Basis;
+use crate::trace::present::Presentation;
+
+pub(crate) static PRESENTATION: Presentation = Presentation {
+    title: "HotStuff",
+    requests_go: "to all replicas",
+    rotates: true,
+    durable: (DURABLE, &[Rule::HotStuffPersistBeforeVote]),
+    commit: describe::COMMIT,
+    board: Some(("Blocks", board::tree)),
+    ..shared::BASE
+};
+
+const DURABLE: Basis = Basis(
+    "The last vote, the lock, the highest certificate and the blocks survive a crash: a replica that forgot them \
+     could vote twice in a view, or past its lock.",
+    "HotStuff §5; DiemBFT v4, Safety",
+);

@@ -1,0 +1,109 @@
+//! What has each replica of the hybrid heard, and in which of its instances is it?
+//!
+//! In the two rounds the columns are the leader's append, the acknowledgements
+//! that make a prepare certificate, and the names that make a commit certificate
+//! of it. The leader counts them one by one; the others learn them from a
+//! certificate, all at once. Then come the alarms that end the rounds, the
+//! statements of those who have stopped, and PBFT's own grid.
+
+use quorumscope_core::protocols::hybrid::rounds::{self, LinkStatus};
+use quorumscope_core::protocols::hybrid::{Phase, Replica};
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::record::Detail;
+use quorumscope_core::types::NodeId;
+
+use crate::protocols::pbft;
+use crate::protocols::replica::board;
+use crate::text::text;
+use crate::trace::face::{Board, Column, Group, Mark, Reached};
+use crate::view::View;
+
+pub(super) fn grids(view: &View, most: usize) -> Board {
+    board::grids(view, &|node, detail, quorum| {
+        let Detail::Hybrid(replica) = detail else { return None };
+        Some((heading(replica, node.status.leader), groups(replica, quorum, most)))
+    })
+}
+
+fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
+    match (&replica.bft, &replica.rounds) {
+        (Some(bft), _) => pbft::board::groups(bft, quorum, most),
+        (None, Some(rounds)) => {
+            let switch = on_the_way_out(replica, quorum);
+            let room = most.saturating_sub(switch.iter().len());
+            let leader = quorum.in_turn(rounds.term);
+            let newest = rounds.links.iter().skip(rounds.links.len().saturating_sub(room));
+            newest.map(|link| group(link, leader, quorum)).chain(switch).collect()
+        }
+        (None, None) => Vec::new(),
+    }
+}
+
+fn heading(replica: &Replica, leader: Option<NodeId>) -> String {
+    match (replica.phase, &replica.bft, &replica.rounds) {
+        (Phase::Rounds, _, Some(rounds)) => of_rounds(rounds, leader),
+        (Phase::Rounds | Phase::Stopped, ..) => "opening: has stopped, waits for the decision".into(),
+        (Phase::Opened, ..) => "opening: fetches what PBFT begins with".into(),
+        (Phase::Bft, Some(bft), _) => text!("PBFT: {doing}", doing = pbft::board::heading(bft)),
+        (Phase::Bft, None, _) => String::new(),
+    }
+}
+
+fn of_rounds(rounds: &rounds::Replica, leader: Option<NodeId>) -> String {
+    match (rounds.wishes, leader) {
+        (Some(term), _) => text!("two rounds, asks for term {term}", term = term.0),
+        (None, Some(leader)) if rounds.active => {
+            text!("two rounds, term {term}, leader {leader}", term = rounds.term.0, leader)
+        }
+        (None, _) => text!("two rounds, waits for term {term} to begin", term = rounds.term.0),
+    }
+}
+
+fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group {
+    let reached = match (link.committed, link.prepared) {
+        (true, _) => (Reached::Done, "committed"),
+        (false, true) => (Reached::Half, "prepared"),
+        (false, false) => (Reached::Open, "not prepared yet"),
+    };
+    // That the link is here says that its leader has sent it.
+    let appended = |voter: &NodeId| if Some(*voter) == leader { Mark::Heard } else { Mark::Never };
+    let append = Column {
+        letter: "a",
+        name: "append",
+        marks: quorum.voters().iter().map(appended).collect(),
+        needed: 1,
+        full: true,
+    };
+    let said = |letter, name, by: &[NodeId], full| Column {
+        full,
+        ..Column::of(letter, name, quorum.voters(), by, quorum.needed())
+    };
+    let columns = vec![
+        append,
+        said(
+            "k",
+            "acknowledged: a quorum is a prepare certificate",
+            &link.acknowledged,
+            link.prepared || link.committed,
+        ),
+        said("n", "names the prepare certificate: a quorum is a commit certificate", &link.named, link.committed),
+    ];
+    board::slot(link.sequence, link.hash, Some(link.requests), reached, columns)
+}
+
+/// Who feels threatened, and once it has stopped itself, who has stopped.
+fn on_the_way_out(replica: &Replica, quorum: &Byzantine) -> Option<Group> {
+    let (label, template, by, column) = match replica.phase {
+        Phase::Rounds if replica.alarms.is_empty() => return None,
+        Phase::Rounds => {
+            let column = Column::of("al", "alarm", quorum.voters(), &replica.alarms, quorum.one_honest());
+            ("alarm", "alarms of {by}: {needed} end the two rounds", &replica.alarms, column)
+        }
+        Phase::Stopped | Phase::Opened => {
+            let column = Column::of("st", "stop statement", quorum.voters(), &replica.stops, quorum.needed());
+            ("stop", "stop statements of {by}: {needed} decide what PBFT begins with", &replica.stops, column)
+        }
+        Phase::Bft => return None,
+    };
+    Some(board::tally(label.into(), text!(template, by, needed = column.needed), column))
+}

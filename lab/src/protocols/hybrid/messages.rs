@@ -1,0 +1,123 @@
+//! How does each message of the hybrid look?
+//!
+//! Terms count across instances, as those of nodes and entries do, so that what belongs together has one hue.
+
+use quorumscope_core::protocols::hybrid::rounds::{Mark, Message as Round, Prepared};
+use quorumscope_core::protocols::hybrid::{Message, Phase};
+use quorumscope_core::types::NodeId;
+
+use crate::protocols::pbft::messages as pbft;
+use crate::protocols::replica::messages as shared;
+use crate::text::{Value, text, values};
+use crate::trace::face::{MessageFace, MessageKind};
+
+/// Each era has three instances: the two rounds, the opening that decides the switch, and PBFT.
+pub(super) const INSTANCES: u64 = 3;
+pub(super) const OPENING: u64 = 1;
+pub(super) const BFT: u64 = 2;
+
+impl Value for Mark {
+    fn text(&self) -> String {
+        text!("{sequence} of term {term}", sequence = self.sequence, term = self.term)
+    }
+}
+
+impl Value for Prepared {
+    fn text(&self) -> String {
+        self.mark.text()
+    }
+}
+
+pub(crate) fn face(message: &Message) -> MessageFace {
+    in_era(0, message)
+}
+
+fn in_era(era: u64, message: &Message) -> MessageFace {
+    let of_instance = |face: MessageFace, offset: u64| {
+        let instance = era.saturating_mul(INSTANCES).saturating_add(offset);
+        MessageFace { term: face.term.map(|term| term.in_instance(instance)), ..face }
+    };
+    match message {
+        Message::Later { era, message } => in_era(*era, message),
+        Message::InEpoch { epoch, message } => in_era(era, message).with(values![epoch]),
+        Message::Rounds(message) => of_instance(round(message), 0),
+        Message::Opening(message) => {
+            let face = of_instance(pbft::face(message), OPENING);
+            MessageFace { name: text!("{name} (opening)", name = face.name), ..face }.says("{from} sends {to} “{name}”")
+        }
+        Message::Bft(message) => of_instance(pbft::face(message), BFT),
+        Message::Alarms(alarms) => MessageKind::Alarm.face("Alarm of {by}", values![by = signers(alarms)]),
+        Message::Calm(reports) => MessageKind::Alarm.face("All is calm: {by}", values![by = signers(reports)]),
+        Message::Stop(stop) => {
+            let checkpoint = stop.stable.as_ref().map(|stable| stable.proof.checkpoint.sequence);
+            let prepared = stop.prepared.as_deref();
+            MessageKind::Stop.face("Stop statement of {replica}", values![replica = stop.replica, checkpoint, prepared])
+        }
+        Message::Opened(proof) => {
+            MessageKind::Proof.face("Proof of what PBFT begins with", values![v = proof.decided.subject.view])
+        }
+        Message::Where(phase) => {
+            let phase = match phase {
+                Phase::Rounds => "two rounds",
+                Phase::Stopped => "stopped",
+                Phase::Opened => "fetches the start of PBFT",
+                Phase::Bft => "PBFT",
+            };
+            MessageKind::Question.face("Status: {phase}", values![phase])
+        }
+        Message::Root(signed) => shared::checkpoint(&signed.0.checkpoint).named("PBFT ended at {n}"),
+        Message::Evidence(evidence) => shared::evidence(evidence),
+        Message::Epoch(message) => shared::epoch(message),
+    }
+}
+
+fn round(message: &Round) -> MessageFace {
+    match message {
+        Round::Requests(bundles) => shared::forwarded(bundles.iter().map(|bundle| bundle.proposals().len()).sum()),
+        Round::Append(append) => {
+            let (kind, name) = match append.links.as_slice() {
+                [] => (MessageKind::Heartbeat, "Append {n} (certificates)".into()),
+                [link] => (MessageKind::Append, format!("Append {}", link.sequence())),
+                [first, .., last] => (MessageKind::Append, format!("Append {}–{}", first.sequence(), last.sequence())),
+            };
+            let committed = append.committed.as_ref().map(|known| known.mark);
+            about(kind, &name, &append.ack.mark).with(values![prepared = append.prepared.as_deref(), committed])
+        }
+        Round::Ack(ack) => about(MessageKind::AppendReply, "Ack {n}", &ack.mark).with(values![names = ack.named]),
+        Round::Wishes(wishes) => {
+            let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
+            MessageKind::ViewChange.face("Request for term {term}", values![term, by = signers(wishes)]).in_term(term)
+        }
+        Round::Vote(vote) => MessageKind::VoteReply
+            .face("Vote for term {term}", values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()])
+            .in_term(vote.term),
+        Round::Lead(lead) => {
+            let votes: Vec<NodeId> = lead.votes.iter().map(|vote| vote.by).collect();
+            let start = lead.start().map(|start| start.mark);
+            MessageKind::NewView.face("Term {term} begins", values![term = lead.term, votes, start]).in_term(lead.term)
+        }
+        Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
+        Round::Standing(status) => MessageKind::Question
+            .face("Status", values![term = status.term, stable = status.stable])
+            .with(values![committed = status.committed, last = status.last])
+            .in_term(status.term),
+        Round::Decided(decided) => about(MessageKind::Proof, "Proof that {n} is committed", &decided.committed.mark),
+        Round::Stable(stable) => shared::stable(&stable.proof.checkpoint),
+        Round::FetchLinks { hash, after } => MessageKind::Question.face("Fetch history", values![h = hash, after]),
+        Round::Links(links) => {
+            let ends = links.first().zip(links.last()).map(|(first, last)| (first.sequence(), last.sequence()));
+            let name = ends.map_or("History".into(), |(first, last)| text!("History {first}–{last}", first, last));
+            MessageKind::Proof.face(&name, &[])
+        }
+        Round::FetchChunk(wanted) => shared::fetch_chunk(wanted),
+        Round::Chunk(chunk) => shared::chunk(chunk),
+    }
+}
+
+fn about(kind: MessageKind, name: &str, mark: &Mark) -> MessageFace {
+    kind.face(name, values![term = mark.term, n = mark.sequence, h = mark.hash]).in_term(mark.term)
+}
+
+fn signers<T>(signed: &[(NodeId, T)]) -> Vec<NodeId> {
+    signed.iter().map(|(by, _)| *by).collect()
+}

@@ -1,0 +1,130 @@
+//! How do the surfaces show the hybrid?
+
+use quorumscope_core::event::Event;
+use quorumscope_core::few;
+use quorumscope_core::protocols::hybrid::threat::Level;
+use quorumscope_core::protocols::hybrid::{self, Phase, Replica, rounds};
+use quorumscope_core::record::{Body, Detail, Record};
+use quorumscope_core::rules::Rule;
+
+use super::board;
+use super::messages::{BFT, INSTANCES, OPENING};
+use crate::protocols::replica::present as shared;
+use crate::text::text;
+use crate::trace::describe::Basis;
+use crate::trace::face::{STEPS, ThreatFace};
+use crate::trace::present::Presentation;
+use crate::trace::why::{Records, role};
+use crate::view::{NodeView, View};
+
+pub(crate) static PRESENTATION: Presentation = Presentation {
+    title: "Hybrid",
+    era: "term",
+    inner_era: |term| match term.instance() % INSTANCES {
+        OPENING => Some("opening"),
+        BFT => Some("PBFT"),
+        _ => None,
+    },
+    change_waits: Some("It waits while the leader's threat is medium or above, and while PBFT orders requests."),
+    leaderless,
+    durable: (DURABLE, &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop]),
+    board: Some(("Votes", board::grids)),
+    threat,
+    role_cause,
+    ..shared::BASE
+};
+
+const DURABLE: Basis = Basis(
+    "Term, acknowledgements, certificates and stop statements survive a crash: a replica that voted or stopped \
+     acknowledges nothing older after a restart.",
+    "Hybrid, 1, 2 and 4",
+);
+
+fn replica(node: &NodeView) -> Option<&Replica> {
+    if let Detail::Hybrid(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
+}
+
+fn leaderless(view: &View) -> Option<&'static str> {
+    let mut voters = view.voters.iter().filter_map(|voter| replica(view.nodes.get(voter)?));
+    voters.any(|replica| matches!(replica.phase, Phase::Stopped | Phase::Opened)).then_some(
+        "The two rounds have ended and PBFT has not begun: each replica says what it holds, and the statements of a \
+         quorum decide what PBFT begins with.",
+    )
+}
+
+/// Several instances run side by side. Only that of the current phase gives the replica its role.
+fn role_cause<'a>(records: Records<'_, 'a>, node: &NodeView) -> Option<&'a Record> {
+    let phase = replica(node).map(|replica| replica.phase);
+    if let Some(Phase::Stopped | Phase::Opened) = phase {
+        return stop_cause(records);
+    }
+    role::latest_change(&mut records.filter(|record| match record.body {
+        Body::Noted(Event::Pbft(_)) => phase != Some(Phase::Rounds),
+        Body::Noted(Event::Rounds(_)) => phase != Some(Phase::Bft),
+        _ => true,
+    }))
+}
+
+/// What ended the two rounds for a replica. It stays stopped across restarts, until PBFT begins.
+fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
+    let mut latest = None;
+    for record in newest_first {
+        match &record.body {
+            Body::Noted(Event::Hybrid(hybrid::Event::Stopped { .. })) => return Some(record),
+            Body::Noted(Event::Rounds(rounds::Event::Stopped { .. })) | Body::Started { .. } => {
+                latest = latest.or(Some(record));
+            }
+            _ => {}
+        }
+    }
+    latest
+}
+
+pub(super) fn level(level: Level) -> &'static str {
+    match level {
+        Level::None => "none",
+        Level::Low => "low",
+        Level::Medium => "medium",
+        Level::High => "high",
+        Level::Critical => "critical",
+    }
+}
+
+fn threat(node: &NodeView) -> Option<ThreatFace> {
+    let replica = replica(node)?;
+    let mut signs = replica.signs.clone();
+    few::sort(&mut signs, |a, b| a.1 > b.1 || (a.1 == b.1 && a.0 < b.0));
+    let of = |(peer, count): &(_, u64)| {
+        text!(
+            if *count == 1 {
+                "{count} sign of a lie on the channel of {peer}"
+            } else {
+                "{count} signs of lies on the channel of {peer}"
+            },
+            count,
+            peer
+        )
+    };
+    let mut reasons: Vec<String> = signs.iter().map(of).collect();
+    if reasons.is_empty() {
+        reasons.push(
+            if replica.threat == Level::None {
+                "no signs of lies"
+            } else {
+                "terms in a row without a result, or a conviction"
+            }
+            .into(),
+        );
+    }
+    if !replica.alarms.is_empty() {
+        reasons.push(text!("{by} said that the threat is high", by = replica.alarms));
+    }
+    let step = match replica.threat {
+        Level::None => 0,
+        Level::Low => 1,
+        Level::Medium => 2,
+        Level::High => 3,
+        Level::Critical => STEPS,
+    };
+    Some(ThreatFace { step, level: level(replica.threat), reasons: reasons.join("; ") })
+}

@@ -1,0 +1,79 @@
+//! What has each PBFT replica heard of the sequence numbers of the moment?
+//!
+//! The columns are the phases of the paper (§4.2): the primary's pre-prepare,
+//! the backups' prepares, everybody's commits. A replica that has left its view
+//! shows who has asked for the next one (§4.4).
+
+use quorumscope_core::protocols::pbft::{Phase, Replica, SlotStatus};
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::record::Detail;
+use quorumscope_core::types::NodeId;
+
+use crate::protocols::replica::board;
+use crate::text::text;
+use crate::trace::face::{Board, Column, Group, Mark, Reached, heard_of};
+use crate::view::View;
+
+pub(crate) fn grids(view: &View, most: usize) -> Board {
+    board::grids(view, &|_, detail, quorum| {
+        let Detail::Pbft(replica) = detail else { return None };
+        Some((heading(replica), groups(replica, quorum, most)))
+    })
+}
+
+/// The newest sequence numbers, and who asks for the next view.
+pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
+    let said = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
+    let slots: Vec<&SlotStatus> = replica.slots.iter().filter(said).collect();
+    let next = (replica.phase == Phase::ViewChange).then(|| next_view(replica, quorum));
+    let room = most.saturating_sub(next.iter().len());
+    let newest = slots.iter().skip(slots.len().saturating_sub(room));
+    newest.map(|slot| group(slot, replica.primary, quorum)).chain(next).collect()
+}
+
+/// What it does.
+pub(crate) fn heading(replica: &Replica) -> String {
+    match replica.phase {
+        Phase::Normal => {
+            let primary = replica.primary.map(|primary| primary.to_string()).unwrap_or_default();
+            text!("view {view}, primary {primary}", view = replica.view.0, primary)
+        }
+        Phase::ViewChange => text!("has left its view for view {view}", view = replica.view.0),
+        Phase::StateTransfer => "fetches a checkpoint".into(),
+    }
+}
+
+fn group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &Byzantine) -> Group {
+    let ordered = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
+        (false, _) => Mark::Never,
+        (true, true) => Mark::Heard,
+        (true, false) => Mark::Awaited,
+    };
+    let prepared = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
+        (true, true) => Mark::Counts,
+        (true, false) => Mark::Never,
+        (false, true) => Mark::Heard,
+        (false, false) => Mark::Awaited,
+    };
+    let column = |letter, name, marks: Vec<Mark>, needed, full| Column { letter, name, marks, needed, full };
+    let each = |mark: &dyn Fn(&NodeId) -> Mark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
+    let reached = match (slot.executed, slot.decided, slot.prepared) {
+        (true, ..) => (Reached::Done, "executed"),
+        (false, true, _) => (Reached::Done, "committed"),
+        (false, false, true) => (Reached::Half, "prepared"),
+        (false, false, false) => (Reached::Open, "not prepared yet"),
+    };
+    let columns = vec![
+        column("pp", "pre-prepare", each(&ordered), 1, slot.hash.is_some()),
+        column("p", "prepare", each(&prepared), quorum.needed(), slot.prepared || slot.decided),
+        column("c", "commit", each(&heard_of(&slot.commits)), quorum.needed(), slot.decided),
+    ];
+    board::slot(slot.sequence, slot.hash, slot.requests, reached, columns)
+}
+
+fn next_view(replica: &Replica, quorum: &Byzantine) -> Group {
+    let by = &replica.view_changes;
+    let column = Column::of("vc", "view change", quorum.voters(), by, quorum.needed());
+    let view = replica.view;
+    board::tally(text!("view {view}", view), text!("view {view}: asked for by {by}", view, by), column)
+}

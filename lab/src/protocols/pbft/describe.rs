@@ -1,0 +1,207 @@
+//! What does each event of PBFT mean?
+
+use quorumscope_core::protocols::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
+use quorumscope_core::types::{LogIndex, NodeId, Sequence};
+
+use super::present::PRESENTATION;
+use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
+use crate::text::Count::{Bytes, Entries, Requests};
+use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, with};
+use crate::trace::lanes::Track;
+
+const RELAY: Basis =
+    Basis("A replica that holds a request makes the primary order it, or replaces the primary.", "PBFT §4.1");
+const ORDER: Basis =
+    Basis("The primary orders requests; the backups check that each sequence number gets only one batch.", "PBFT §4.2");
+const ONE_DIGEST: Basis = Basis(
+    "A replica accepts one digest for a sequence number in a view, whatever a lying primary sends later.",
+    "PBFT §4.2",
+);
+const LOG_TIME: Basis =
+    Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
+const PREPARED: Basis = Basis(
+    "While at most f lie, two quorums share an honest replica: no other batch is prepared at that number in that view.",
+    "PBFT §4.2",
+);
+pub(crate) const COMMITTED: Basis = Basis(
+    "A quorum has the proof that it is prepared: while at most f lie, every later view finds it and orders it there \
+     again.",
+    "PBFT §4.2",
+);
+const EXECUTED: Basis =
+    Basis("Every honest replica executes batches in the order of their sequence numbers.", "PBFT §4.2");
+const TIMER: Basis = Basis(
+    "A primary that does not order a request in time is replaced; the time doubles with each attempt.",
+    "PBFT §4.5.2",
+);
+const VIEW_CHANGE: Basis =
+    Basis("A view change proves what its sender has prepared, so no committed batch is lost.", "PBFT §4.4");
+const JOIN: Basis = Basis("One of f+1 replicas is honest, so a timer has really expired.", "PBFT §4.5.2");
+const NEW_VIEW: Basis = Basis("Every replica can recompute a new view from its view changes.", "PBFT §4.4");
+const TRANSFER: Basis =
+    Basis("A state that matches the checkpoint's hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+
+const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view \
+                          {view} from {have} of {of} replicas ({by}), and {needed} are a quorum.";
+const BY_PROOF: &str =
+    "Entry {entry} is committed: {from} proved it to {node} with the signatures of {needed} of {of} replicas.";
+
+const SLOT: Track = Track::new("s{number}", &["pre-prepare", "prepare", "commit"]);
+
+pub(crate) fn describe(event: &Event, out: &mut Description) {
+    match event {
+        Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
+            .clause("state", if *changing { "in the change to view {view}" } else { "in view {view}" })
+            .says("{node} begins {state} from its store: executed up to {executed}, stable checkpoint {stable}.")
+            .recovers(&PRESENTATION),
+        Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
+            .says("{node} passed {bundles} on to {primary}, the primary.")
+            .because(RELAY),
+        Event::Proposed { view, sequence, hash, requests } => {
+            with!(out, view, sequence, requests = Requests(*requests))
+                .says("{node}, the primary of view {view}, gave {requests} the sequence number {sequence}.")
+                .detail("{node} puts {requests} at {sequence}")
+                .because(ORDER)
+                .shows("view", view)
+                .shows("n", sequence)
+                .shows("d", hash)
+                .step(&SLOT, *view, sequence.0, 0)
+        }
+        Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
+            .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends prepare.")
+            .because(ONE_DIGEST)
+            .shows("view", view)
+            .shows("n", sequence)
+            .shows("d", hash)
+            .step(&SLOT, *view, sequence.0, 1),
+        Event::PrePrepareRefused { view, sequence, reason } => {
+            with!(out, view, sequence)
+                .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
+                .headline("{node} refuses the pre-prepare for {sequence}");
+            match reason {
+                Refusal::OtherDigest { accepted } => {
+                    with!(out, accepted).reason("it has accepted another batch, {accepted}").because(ONE_DIGEST)
+                }
+                Refusal::LogTime => out.reason("its log time is implausible").because(LOG_TIME),
+                Refusal::Malformed => out.reason("the batch is malformed").cites("PBFT §4.2"),
+                Refusal::Decided => out.reason("another batch is committed there").because(COMMITTED),
+            }
+        }
+        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed, have = by.len())
+            .says("Sequence number {sequence} is prepared at {node} in view {view}: {have} of {needed} agree ({by}).")
+            .detail("{node}: {sequence} is prepared")
+            .because(PREPARED)
+            .shows("d", hash)
+            .shows("needed", needed)
+            .step(&SLOT, *view, sequence.0, 2),
+        Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
+            .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
+            .detail("{node}: {sequence} is committed")
+            .because(COMMITTED)
+            .shows("d", hash)
+            .step(&SLOT, *view, sequence.0, 3)
+            .proves(Proof::Batch(*sequence, BY_COMMITS))
+            .signed(by, "commits of {have} of {of}"),
+        Event::Executed { sequence, entries, last } => executed(*sequence, *entries, *last, out).because(EXECUTED),
+        Event::CaughtUp { sequence, from } => caught_up(*sequence, *from, out).because(COMMITTED),
+        Event::CheckpointTaken { sequence, index, snapshot } => with!(out, sequence, index)
+            .says("{node} signed its state after sequence number {sequence} (index {index} of its log).")
+            .because(CHECKPOINT)
+            .shows("snapshot", snapshot),
+        Event::CheckpointStable { sequence, by, held } => with!(out, sequence, by)
+            .clause("lacks", if *held { "" } else { ", which does not have that state yet" })
+            .says("The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.")
+            .detail("{node}: checkpoint {sequence} is stable")
+            .because(CHECKPOINT),
+        Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
+            .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
+            .headline("{node} fetches the state at {sequence} from {from}")
+            .because(TRANSFER),
+        Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(TRANSFER).shows("n", sequence),
+        Event::Transferred { sequence, index } => with!(out, sequence, index)
+            .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
+            .headline("{node} took over the state at {sequence}")
+            .because(TRANSFER),
+        Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
+            .says(match attempts {
+                0 => "{node} waits {timeout} for its oldest request.",
+                _ => "{node} waits {timeout} for its oldest request, after {attempts} view changes in a row.",
+            })
+            .because(TIMER),
+        Event::ViewChangeBegan { from, to, reason } => {
+            with!(out, from, to)
+                .says("{node} left view {from} for view {to}: {reason}.")
+                .headline("{node} left view {from} and asks for view {to}")
+                .role(RoleCause::Change)
+                .succession(Succession::GaveUp);
+            match reason {
+                ViewChangeReason::RequestWaited(span) => {
+                    with!(out, span).reason("a request had waited {span}").because(TIMER).cites("PBFT §4.4")
+                }
+                ViewChangeReason::NewViewMissing(span) => {
+                    with!(out, span).reason("the new view had not begun within {span}").because(TIMER)
+                }
+                ViewChangeReason::OthersLeft { others } => {
+                    with!(out, others).reason("{others} others had left it").because(JOIN)
+                }
+            }
+        }
+        Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
+            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for its own view.")
+            .because(VIEW_CHANGE),
+        Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
+            .clause("again", if through > after { "orders again up to {through}" } else { "orders nothing again" })
+            .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
+            .headline("{node} became primary of view {view}")
+            .because(NEW_VIEW),
+        Event::NewViewRefused { view, reason } => with!(out, view)
+            .reason(match reason {
+                NewViewRefusal::ViewChanges => "its view changes are not those of a quorum for this view",
+                NewViewRefusal::DoesNotFollow => "it does not follow from its view changes",
+            })
+            .says("{node} refused the new view {view}: {reason}.")
+            .headline("{node} refused the new view {view}")
+            .because(NEW_VIEW),
+        Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
+            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks the batches of {missing}" })
+            .says(
+                "{node} takes part in view {view}, whose primary is {primary}; {reordered} sequence numbers are \
+                 ordered again{lacks}.",
+            )
+            .detail("{node} takes part in view {view}")
+            .because(NEW_VIEW)
+            .role(RoleCause::Change)
+            .succession(Succession::TurnOf(*primary)),
+        Event::AskedForMissing { executed } => {
+            with!(out, executed).says("{node} has executed up to {executed} and asks for what it lacks.").because(RETRY)
+        }
+        Event::Forged { from } => forged(*from, out),
+        Event::Ignored { from, reason } => {
+            with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {
+                Ignored::NotAVoter => "it does not vote",
+                Ignored::Malformed => "it is malformed",
+                Ignored::OldView => "it is about a view that is over",
+                Ignored::LaterView => "it is about a view that has not begun here",
+                Ignored::OutsideWindow => "its sequence number lies outside of the window",
+                Ignored::NotNeeded => "it was not asked for, or is known",
+            })
+        }
+    };
+}
+
+/// A replica executed a batch.
+pub(crate) fn executed(sequence: Sequence, entries: u64, last: LogIndex, out: &mut Description) -> &mut Description {
+    with!(out, sequence, entries = Entries(entries), last)
+        .says(match entries {
+            0 => "{node} executes sequence number {sequence}, which holds nothing.",
+            _ => "{node} executes sequence number {sequence}: {entries}, its log ends at index {last} now.",
+        })
+        .proves(Proof::Executed { sequence, entries, last })
+}
+
+/// A replica learned of a commit from a peer's certificate.
+pub(crate) fn caught_up(sequence: Sequence, from: NodeId, out: &mut Description) -> &mut Description {
+    with!(out, sequence, from)
+        .says("{from} proved to {node} that sequence number {sequence} is committed.")
+        .proves(Proof::BatchesThrough(sequence, BY_PROOF))
+}

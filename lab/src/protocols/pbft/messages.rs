@@ -1,0 +1,73 @@
+//! How does each message of PBFT look, and what does it say? Fields have the paper's names.
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::protocols::pbft::{self, Message};
+use quorumscope_core::types::Sequence;
+
+use crate::protocols::replica::messages as shared;
+use crate::text::{Count, Value as _, values};
+use crate::trace::face::{MessageFace, MessageKind, Subject};
+
+pub(crate) fn face(message: &Message) -> MessageFace {
+    match message {
+        Message::Requests(relayed) => {
+            shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
+        }
+        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare {n}", proposal.subject())
+            .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
+            .says("{from} tells {to} that sequence number {n} is for {m}"),
+        Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare {n}", vote.subject)
+            .says("{from} tells {to} that it accepts the pre-prepare for {n}"),
+        Message::Commit(vote) => {
+            about(MessageKind::Commit, "Commit {n}", vote.subject).says("{from} tells {to} that {n} is prepared")
+        }
+        Message::Checkpoint(signed) => shared::checkpoint(&signed.0).with(values![index = signed.0.index]),
+        Message::ViewChange(change) => {
+            let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
+            MessageKind::ViewChange
+                .face("View-change {v}", values![v = change.view, n = change.low(), P = prepared, i = change.replica])
+                .in_term(change.view)
+                .says("{from} tells {to} that it asks for view {v}")
+        }
+        Message::NewView(begun) => {
+            let by: Vec<_> = begun.view_changes.iter().map(|change| change.replica).collect();
+            let ordered = sequences(begun.pre_prepares.iter().map(|assigned| assigned.sequence));
+            MessageKind::NewView
+                .face("New-view {v}", values![v = begun.view, V = by, O = ordered])
+                .in_term(begun.view)
+                .says("{from} shows {to} that view {v} begins")
+        }
+        Message::Standing(status) => MessageKind::Question
+            .face("Status", values![view = status.view, stable = status.stable, executed = status.executed])
+            .in_term(status.view),
+        Message::Committed(proof) => MessageFace {
+            subject: None,
+            ..about(MessageKind::Proof, "Proof that {n} is committed", proof.decided.subject)
+        },
+        Message::Stable(stable) => shared::stable(&stable.proof.checkpoint),
+        Message::FetchValues(wanted) => {
+            MessageKind::Question.face("Fetch batches", values![n = sequences(wanted.iter().map(|(n, _)| *n))])
+        }
+        Message::Body(n, value) => {
+            MessageKind::Proof.face("Batch {n}", values![n, d = value.hash()]).in_term(value.origin())
+        }
+        Message::FetchChunk(wanted) => shared::fetch_chunk(wanted),
+        Message::Chunk(chunk) => shared::chunk(chunk),
+        Message::Evidence(evidence) => shared::evidence(evidence),
+        Message::Epoch(message) => shared::epoch(message),
+        Message::Later { epoch, message } => face(message).with(values![epoch]),
+    }
+}
+
+pub(super) fn subject(sequence: Sequence, hash: Hash256) -> Subject {
+    Subject { mark: "s", place: sequence.0, hash }
+}
+
+fn about(kind: MessageKind, name: &str, pbft::Subject { view, sequence, hash }: pbft::Subject) -> MessageFace {
+    kind.face(name, values![v = view, n = sequence, d = hash]).in_term(view).about(subject(sequence, hash))
+}
+
+fn sequences(sequences: impl Iterator<Item = Sequence>) -> String {
+    let all: Vec<String> = sequences.map(|sequence| sequence.text()).collect();
+    if all.is_empty() { "none".into() } else { all.join(", ") }
+}

@@ -1,0 +1,39 @@
+//! How do the surfaces show PBFT?
+
+use quorumscope_core::record::{Detail, Role};
+use quorumscope_core::rules::Rule;
+
+use super::{board, describe, messages};
+use crate::protocols::replica::present as shared;
+use crate::trace::describe::Basis;
+use crate::trace::face::Subject;
+use crate::trace::present::Presentation;
+use crate::view::NodeView;
+
+pub(crate) static PRESENTATION: Presentation = Presentation {
+    title: "PBFT",
+    role_words: |role| match role {
+        Role::Leader => "primary",
+        Role::Follower => "backup",
+        other => shared::role_words(other),
+    },
+    old_leader: "old primary",
+    durable: (
+        DURABLE,
+        &[Rule::PbftPersistBeforePrepare, Rule::PbftPersistBeforeCommit, Rule::PbftPersistBeforeViewChange],
+    ),
+    commit: describe::COMMITTED,
+    board: Some(("Votes", board::grids)),
+    subjects,
+    ..shared::BASE
+};
+
+const DURABLE: Basis = Basis(
+    "View, accepted pre-prepares and proofs survive a crash: a replica never contradicts what it has signed.",
+    "PBFT §4.2",
+);
+
+fn subjects(node: &NodeView) -> Vec<Subject> {
+    let Some(Detail::Pbft(replica)) = node.status.detail.as_deref() else { return Vec::new() };
+    replica.slots.iter().filter_map(|slot| Some(messages::subject(slot.sequence, slot.hash?))).collect()
+}

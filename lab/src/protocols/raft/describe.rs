@@ -1,0 +1,467 @@
+//! What does each event of Raft mean?
+//!
+//! One arm for each event. The reasons that events carry are in `reasons`, principles and sections in `basis`.
+
+use quorumscope_core::event::{ChangeFate, CommitReason};
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::Event;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::Term;
+
+use super::{basis, reasons};
+use crate::text::Count::{Bytes, Entries, Reads, Votes};
+use crate::text::{entries, list, of_term, pair, text};
+use crate::trace::describe::{Description, RoleCause, Succession, with};
+use crate::trace::lanes::Track;
+use crate::trace::operator::Answer;
+use crate::trace::record::EARLY;
+
+const LAST_INCLUDED: &str = "last included index";
+
+pub(crate) fn describe(event: &Event, out: &mut Description) {
+    match event {
+        Event::Recovered { term, voted_for, last_index } => with!(out, term, candidate = voted_for, index = last_index)
+            .clause("vote", if voted_for.is_some() { "a vote for {candidate}" } else { "no vote in it" })
+            .says("{node} started from its store: term {term}, {vote}, last entry at index {index}.")
+            .because(basis::PERSISTENT)
+            .shows("currentTerm", term)
+            .shows("votedFor", &list(voted_for.as_slice()))
+            .shows("last index", last_index)
+            .role(RoleCause::Recovery),
+        Event::ElectionTimerSet { timeout, reason } => reasons::timer(*reason, with!(out, timeout))
+            .because(basis::RANDOM_TIMEOUT)
+            .by(&[Rule::RandomizedTimeout])
+            .shows("timeout", timeout),
+        Event::TermAdopted { from, to, seen_from } => {
+            with!(out, from, to).shows("before", from).shows("after", to);
+            match seen_from {
+                Some(peer) => with!(out, peer)
+                    .says("{node} went from term {from} to term {to}: a message of {peer} carried the higher term.")
+                    .because(basis::HIGHER_TERM)
+                    .by(&[Rule::AdoptHigherTerm]),
+                None => out
+                    .says("{node} went from term {from} to term {to} by itself, to start an election.")
+                    .cites("Raft §5.2"),
+            }
+        }
+        Event::BecameFollower { term, leader, reason } => reasons::follower(*reason, *leader, with!(out, term))
+            .shows("currentTerm", term)
+            .shows("leader it knows", &list(leader.as_slice()))
+            .role(RoleCause::Change),
+        Event::BecamePreCandidate { prospective } => with!(out, term = prospective)
+            .says("{node}'s election timeout passed, and it asks whether it could win term {term} before it starts it.")
+            .detail("{node} asks whether it could win term {term}")
+            .because(basis::PRE_VOTE)
+            .shows("term it would start", prospective)
+            .role(RoleCause::Change)
+            .succession(Succession::Campaigned),
+        Event::BecameCandidate { term } => with!(out, term)
+            .says("{node} became a candidate in term {term}.")
+            .headline("{node} became candidate in term {term}")
+            .because(basis::CANDIDATE)
+            .shows("currentTerm", term)
+            .role(RoleCause::Change)
+            .succession(Succession::Campaigned),
+        Event::BecameLeader { term, votes } => with!(out, term, votes, count = Votes(votes.len()))
+            .says("{node} won the election of term {term} with {count}: {votes}.")
+            .headline("{node} became leader in term {term} with {count}")
+            .because(basis::MAJORITY)
+            .by(&[Rule::MajorityQuorum])
+            .shows("currentTerm", term)
+            .shows("votes", votes)
+            .role(RoleCause::Change)
+            .succession(Succession::Elected("It won term {term} with {count}: {votes}.")),
+        Event::VoteDecided { pre_vote, term, candidate, candidate_last, own_last, refusal } => {
+            with!(out, term, candidate).shows("term of the request", term);
+            reasons::compare_logs(*candidate_last, *own_last, out);
+            match (pre_vote, refusal) {
+                (false, None) => out
+                    .says("{node} voted for {candidate} in term {term}: {comparison}.")
+                    .detail("{node} voted for {candidate} in term {term}")
+                    .because(basis::VOTE)
+                    .by(&[Rule::OneVotePerTerm, Rule::UpToDateCheck]),
+                (true, None) => out
+                    .says("{node} would vote for {candidate} in term {term}: {comparison}.")
+                    .detail("{node} would vote for {candidate} in term {term}")
+                    .because(basis::PRE_VOTE)
+                    .by(&[Rule::UpToDateCheck]),
+                (false, Some(refusal)) => reasons::vote(*refusal, false, out)
+                    .says("{node} did not vote for {candidate} in term {term}: {reason}.")
+                    .detail("{node} refused {candidate} its vote in term {term}"),
+                (true, Some(refusal)) => reasons::vote(*refusal, true, out)
+                    .says("{node} would not vote for {candidate} in term {term}: {reason}.")
+                    .detail("{node} would not vote for {candidate} in term {term}"),
+            }
+        }
+        Event::VoteCounted { pre_vote, term, voter, granted, granted_total: have, needed } => {
+            with!(out, term, voter, have, needed)
+                .clause("kind", if *pre_vote { "pre-vote" } else { "vote request" })
+                .says(match granted {
+                    true => "{voter} said yes to {node}'s {kind} for term {term}: {have} of the {needed} needed.",
+                    false => "{voter} said no to {node}'s {kind} for term {term}: still {have} of the {needed} needed.",
+                })
+                .because(basis::MAJORITY)
+                .cites(if *pre_vote { "thesis §9.6" } else { "Raft §5.2" })
+                .by(&[Rule::MajorityQuorum])
+                .shows("yes so far", have)
+                .shows("needed", needed)
+        }
+        Event::EntriesAppended { first, last, term } => with!(out, term, entries = entries(*first, *last))
+            .says("{node} appended {entries} in term {term} to its own log.")
+            .detail("{node} appended {entries}")
+            .because(basis::APPEND_ONLY)
+            .shows("term", term)
+            .step(&Track::ENTRY, Term(0), last.0, 0),
+        Event::AppendAccepted { leader, matched, new } => with!(out, leader, matched, entries = Entries((*new).into()))
+            .says(match new {
+                0 => "{node} found nothing new in {leader}'s append; their logs agree up to index {matched}.",
+                _ => "{node} took {entries} from {leader}; their logs agree up to index {matched}.",
+            })
+            .because(basis::CONSISTENCY)
+            .by(&[Rule::ConsistencyCheck])
+            .shows("agrees up to", matched)
+            .shows("new entries", new),
+        Event::LogTruncated { from, through, leader } => with!(out, leader, entries = entries(*from, *through))
+            .says("{node} removed {entries} from its log: the log of {leader} differs there.")
+            .detail("{node} removed {entries}")
+            .because(basis::CONFLICT)
+            .by(&[Rule::KeepMatchingSuffix])
+            .shows("first removed", from)
+            .shows("last removed", through),
+        Event::AppendRefused { leader, expected, found } => {
+            let expected = of_term(expected.0, expected.1);
+            with!(out, leader, expected, found)
+                .reason(match found {
+                    None => "{node}'s log ends before that",
+                    Some(_) => "{node} holds one of term {found} there",
+                })
+                .says("{node} refused {leader}'s append: it follows entry {expected}, and {reason}.")
+                .detail("{node} refused an append of {leader}")
+                .because(basis::CONSISTENCY)
+                .by(&[Rule::ConsistencyCheck])
+                .shows("entry before the new ones", &expected)
+                .shows("own term there", found)
+        }
+        Event::NextIndexMoved { follower, from, to } => with!(out, follower, from, to)
+            .says("{node} will send {follower} entries from index {to} on, no longer from {from}.")
+            .because(basis::BACK_UP)
+            .by(&[Rule::BackUpOnConflict])
+            .shows("nextIndex before", from)
+            .shows("nextIndex after", to),
+        Event::CommitAdvanced { from, to, reason } => {
+            with!(out, from, to)
+                .says("{node} moved its commit index from {from} to {to}: {reason}.")
+                .shows("before", from)
+                .shows("after", to);
+            match reason {
+                CommitReason::QuorumHolds => out
+                    .reason("a quorum has these entries on disk")
+                    .because(basis::COMMIT)
+                    .by(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
+                CommitReason::LeaderSaid(leader) => with!(out, leader)
+                    .reason("{leader} said so")
+                    .because(basis::LEADER_COMMIT)
+                    .by(&[Rule::CommitVerifiedPrefix]),
+            }
+        }
+        Event::CommitHeld { quorum_index: index, entry_term, current_term: term } => {
+            with!(out, index, entry_term, term)
+                .says(
+                    "{node} does not commit up to index {index} although a quorum holds it: the entry is of term \
+                     {entry_term}, and {node} leads term {term}.",
+                )
+                .detail("{node} does not commit an older term's entry yet")
+                .because(basis::OLDER_TERM)
+                .by(&[Rule::CommitOwnTermOnly])
+                .shows("held by a quorum", &pair(*index, *entry_term))
+                .shows("currentTerm", term)
+        }
+        Event::MessageIgnored { from, reason } => {
+            reasons::ignored(*reason, with!(out, from)).says("{node} ignored a message of {from}: {reason}.")
+        }
+        Event::ProposalRefused { leader, overloaded, limit } => {
+            with!(out, leader, limit).says("{node} refused a client's proposal: {reason}.").cites("Raft §8");
+            match (overloaded, limit, leader) {
+                (true, Some(_), _) => out.reason("too many proposals wait for their commit; the limit is {limit}"),
+                (true, None, _) => out.reason("too many proposals wait for their commit"),
+                (false, _, Some(_)) => out.reason("{leader} leads as far as it knows").because(basis::NOT_LEADER),
+                (false, _, None) => out.reason("it does not lead, and knows no leader").because(basis::NOT_LEADER),
+            }
+        }
+        Event::ProposalRefusedInTransfer { to } => with!(out, to)
+            .says("{node} refused a client's proposal: it hands leadership to {to} just now.")
+            .because(basis::TRANSFER),
+        Event::ProposalTooLarge { bytes, limit } => with!(out, bytes = Bytes(*bytes), limit = Bytes((*limit).into()))
+            .says("{node} refused a client's proposal for good: it has {bytes}, and an entry has at most {limit}.")
+            .cites("Raft §8"),
+        Event::WindowFull { follower, limit } => with!(out, follower, limit)
+            .says("{node} holds entries back: its window of {limit} in flight to {follower} is full.")
+            .shows("window", limit),
+        Event::AnsweredEarly { index, term, commit } => with!(out, index, term, commit)
+            .says(
+                "{node} answered a relaxed command early: entry {index} of term {term} is on its own disk, and its \
+                 commit index is {commit}.",
+            )
+            .because(EARLY)
+            .by(&[Rule::EarlyAnswerIsDurable])
+            .shows("entry", &pair(*index, *term))
+            .shows("committed up to", commit),
+
+        Event::MembershipActs { index, members } => reasons::part(members, with!(out, index, members))
+            .clause("which", if index.0 == 0 { "that it started with" } else { "at index {index}" })
+            .says("{node} acts on the configuration {which}{part}: {members}.")
+            .detail("{node} acts on {members}")
+            .shows("members", members)
+            .adopts(members),
+        Event::ChangeRefused { reason } => reasons::change(*reason, out)
+            .says("{node} refused to change the members: {reason}.")
+            .headline("{node} refused to change the members")
+            .answers(Answer::Refused),
+        Event::ChangeAccepted { index, members } => with!(out, index, members)
+            .says(
+                "{node} accepted the change of members at index {index}: {members}. It acts from there on and is not \
+                 committed yet.",
+            )
+            .headline("{node} accepted the change of members at index {index}")
+            .because(basis::JOINT)
+            .by(&[Rule::ConfigurationFollowsLog])
+            .answers(Answer::Accepted),
+        Event::ChangeOver { index, fate } => {
+            with!(out, index).because(basis::JOINT).by(&[Rule::ConfigurationFollowsLog]);
+            match fate {
+                ChangeFate::Committed => out
+                    .says("{node}'s change of members at index {index} is committed.")
+                    .detail("the change of members at index {index} is committed")
+                    .answers(Answer::Committed),
+                ChangeFate::RolledBack => out
+                    .says(
+                        "{node}'s change of members at index {index} is rolled back: another leader's log has \
+                         replaced it.",
+                    )
+                    .headline("the change of members at index {index} is rolled back at {node}")
+                    .answers(Answer::RolledBack),
+                ChangeFate::Unknown => out
+                    .says(
+                        "{node} cannot tell what became of the change of members that it accepted at index {index}: a \
+                         snapshot has replaced its log.",
+                    )
+                    .headline("{node} cannot tell what became of the change of members at index {index}")
+                    .answers(Answer::Unknown),
+            }
+        }
+        Event::LearnerCaughtUp { learner, index } => with!(out, learner, index)
+            .says("{learner} has caught up with {node}'s log, up to index {index}, and may get a vote.")
+            .headline("{learner} has caught up and may get a vote")
+            .because(basis::CAUGHT_UP)
+            .by(&[Rule::PromoteCaughtUp])
+            .answers(Answer::CaughtUp),
+        Event::FeederChosen { node: fed, feeder } => with!(out, fed, feeder = feeder.unwrap_or(out.node))
+            .says(match feeder {
+                Some(_) => "{node} lets {feeder}, a nearby voter, feed {fed}; the replies still go to {node}.",
+                None => "{node} feeds {fed} itself: no nearby voter responds and holds the entries.",
+            })
+            .detail("{fed} gets what is committed from {feeder} from here on")
+            .because(basis::FEEDER)
+            .by(&[Rule::FeederSendsCommitted]),
+        Event::ProjectionSent { edge, index, bytes } => with!(out, edge, index, bytes)
+            .says(
+                "{node} sends {edge} its part of the state at index {index} ({bytes} bytes): {edge} stores other \
+                 ranges, or needs entries that {node} has compacted.",
+            )
+            .headline("{node} sends {edge} its part of the state at index {index}")
+            .because(basis::EDGE)
+            .by(&[Rule::EdgeStartsAnew])
+            .shows(LAST_INCLUDED, index)
+            .shows("bytes", bytes),
+
+        Event::SnapshotStarted { index, previous, reason } => reasons::snapshot(*reason, with!(out, index))
+            .says("{node} began to make a snapshot of its state at index {index}: {reason}.")
+            .because(basis::SNAPSHOT)
+            .by(&[Rule::SnapshotCarriesSessions])
+            .shows(LAST_INCLUDED, index)
+            .shows("snapshot before it", previous),
+        Event::LogCompacted { snapshot: index, bytes, base, dropped } => {
+            with!(out, index, bytes, base, entries = Entries(*dropped))
+                .clause("log", if *dropped == 0 { "keeps its log" } else { "drops {entries} up to index {base}" })
+                .says("{node} writes its snapshot through index {index} ({bytes} bytes) and {log}.")
+                .headline("{node} stores a snapshot through index {index}")
+                .because(basis::SNAPSHOT)
+                .shows(LAST_INCLUDED, index)
+                .shows("bytes", bytes)
+                .shows("log starts after", base)
+        }
+        Event::SnapshotTransferStarted { follower, next, base, index, bytes } => {
+            with!(out, follower, next, base, index, bytes)
+                .says(
+                    "{node} sends {follower} its snapshot through index {index} ({bytes} bytes): {follower} needs \
+                     entry {next}, and {node}'s log goes on after index {base}.",
+                )
+                .headline("{node} sends {follower} its snapshot through index {index}")
+                .because(basis::INSTALL)
+                .shows("nextIndex", next)
+                .shows("log starts after", base)
+                .shows(LAST_INCLUDED, index)
+                .shows("bytes", bytes)
+        }
+        Event::SnapshotTransferResumed { follower, index, offset } => with!(out, follower, index, offset)
+            .says("{node} resumes sending {follower} the snapshot through index {index}, at byte {offset}.")
+            .detail("{node} resumes {follower}'s snapshot at byte {offset}")
+            .because(basis::RESUME)
+            .by(&[Rule::SnapshotRetry])
+            .shows(LAST_INCLUDED, index)
+            .shows("offset", offset),
+        Event::SnapshotTransferEnded { follower, index } => with!(out, follower, index)
+            .says("{node} knows that {follower} holds all up to index {index}, and sends entries again.")
+            .because(basis::INSTALLED)
+            .by(&[Rule::SnapshotDurableBeforeReply])
+            .shows(LAST_INCLUDED, index),
+        Event::SnapshotAccepted { leader, last, bytes, superseded } => with!(out, leader, index = last.0)
+            .says("{node} has all of {leader}'s snapshot through index {index} and replaces its log with it.")
+            .because(basis::INSTALLED)
+            .by(&[Rule::SnapshotDurableBeforeReply, Rule::StaleSnapshotIgnored])
+            .shows("last included", &pair(last.0, last.1))
+            .shows("bytes", bytes)
+            .shows("last index of the log before", superseded),
+        Event::SnapshotNotNeeded { leader, index, commit } => with!(out, leader, index, commit)
+            .reason(if index <= commit { "its own commit index is {commit}" } else { "its log holds that entry" })
+            .says("{node} does not need {leader}'s snapshot through index {index}: {reason}.")
+            .because(basis::KEEP_LOG)
+            .by(&[Rule::StaleSnapshotIgnored, Rule::SnapshotKeepsNewerLog])
+            .shows(LAST_INCLUDED, index)
+            .shows("commit index", commit),
+        Event::SnapshotPartsDropped { leader, index, received, by } => {
+            with!(out, leader, index, received, by)
+                .says("{node} discards {received} bytes of the snapshot through index {index}: {reason}.")
+                .detail("{node} discards its partial snapshot through index {index}")
+                .shows(LAST_INCLUDED, index)
+                .shows("bytes", received);
+            match by {
+                Some(_) => out.reason("{leader} sends the one through index {by} instead").because(basis::INSTALL),
+                None => out.reason("{leader} has sent the entries instead").because(basis::KEEP_LOG),
+            }
+        }
+        Event::SnapshotRestored { index } => with!(out, index)
+            .says("{node} restored its state from the snapshot through index {index}.")
+            .headline("{node} restored its state from the snapshot through index {index}")
+            .because(basis::INSTALLED)
+            .shows(LAST_INCLUDED, index),
+
+        Event::DiskHangs { waited } => with!(out, waited)
+            .says("{node}'s disk has completed no write for {waited}: it leaves leadership to others.")
+            .headline("{node}'s disk hangs: it leaves leadership to others")
+            .because(basis::DISK)
+            .cites("thesis §3.10")
+            .by(&[Rule::LeaderDiskWorks])
+            .shows("waited", waited),
+        Event::QuorumUnheard { heard, within } => with!(out, heard, span = within)
+            .says("{node} has heard from {heard} alone for {span}, which is no quorum.")
+            .because(basis::CHECK_QUORUM)
+            .by(&[Rule::CheckQuorum, Rule::VotersConfirm])
+            .shows("heard", heard)
+            .shows("longest election timeout", within),
+        Event::ReadsForwarded { leader, reads } => with!(out, leader, reads = Reads(*reads))
+            .says("{node} asked {leader} up to which index it must apply before it answers {reads}.")
+            .because(basis::READ_INDEX),
+        Event::ReadsHeld { reads, term } => with!(out, term, reads = Reads(*reads))
+            .says("{node} keeps {reads} back: it has committed nothing in term {term} yet.")
+            .because(basis::OWN_TERM_FIRST)
+            .by(&[Rule::ReadWaitsForOwnTermCommit]),
+        Event::ReadRoundBegan { round, reads, index } => with!(out, round, index, reads = Reads(*reads))
+            .says("{node} began round {round} to prove that it still leads; {reads} at index {index} wait for it.")
+            .because(basis::READ_INDEX)
+            .by(&[Rule::ReadIndexConfirmsLeadership, Rule::VotersConfirm])
+            .shows("round", round)
+            .shows("read index", index),
+        Event::ReadRoundConfirmed { round, reads, index } => with!(out, round, index, reads = Reads(*reads))
+            .says("{node} may answer {reads} at index {index}: a quorum confirmed in round {round} that it leads.")
+            .detail("{node} still leads: a quorum answered for {reads}")
+            .because(basis::READ_INDEX)
+            .by(&[Rule::ReadIndexConfirmsLeadership, Rule::VotersConfirm])
+            .shows("round", round)
+            .shows("read index", index),
+        Event::ReadByLease { index, left } => with!(out, index, left)
+            .says("{node} answers a read at index {index} by its lease, which lasts {left} more.")
+            .detail("{node} answers a read by its lease")
+            .because(basis::LEASE)
+            .by(&[Rule::LeaseFromSend, Rule::LeaseDriftBound, Rule::LeaseEndsAtTransfer, Rule::VoteLease])
+            .shows("read index", index)
+            .shows("lease left", left),
+        Event::ReadServed { index, how: ReadHow::Index } => with!(out, index)
+            .says("{node} answered a read from its state machine, which had to reach index {index}.")
+            .because(basis::READ_INDEX),
+        Event::ReadServed { index, how: ReadHow::Lease } => with!(out, index)
+            .says("{node} answered a read by its lease, from a state that had to reach index {index}.")
+            .because(basis::LEASE),
+        Event::ReadServed { index, how: ReadHow::Stale } => with!(out, index)
+            .says("{node} answered a stale read from what it had applied, index {index}.")
+            .because(basis::STALE),
+        Event::ReadsRefused { reads, leader } => with!(out, leader, reads = Reads(*reads))
+            .says(match leader {
+                Some(_) => "{node} refused {reads}: {leader} leads as far as it knows.",
+                None => "{node} refused {reads}: it does not lead, and knows no leader.",
+            })
+            .because(basis::NOT_LEADER)
+            .cites("thesis §6.4"),
+
+        Event::TransferBegan { to, lacks, within } => with!(out, to, entries = Entries(*lacks), span = within)
+            .says("{node} hands leadership to {to}, which lacks {entries}; it gives up after {span}.")
+            .headline("{node} hands leadership to {to}")
+            .because(basis::TRANSFER)
+            .by(&[Rule::TransferHasDeadline])
+            .shows("lacks", &Entries(*lacks))
+            .shows("given up after", within)
+            .answers(Answer::TransferBegan),
+        Event::TimeoutNowSent { to } => with!(out, to)
+            .says("{node} told {to} to campaign at once: {to} holds the whole log.")
+            .because(basis::TRANSFER)
+            .by(&[Rule::LeaseEndsAtTransfer]),
+        Event::TimeoutNowTaken { from } => with!(out, from)
+            .says("{node} campaigns at once because {from}, the leader, asked for it.")
+            .detail("{node} campaigns because {from} asked for it")
+            .because(basis::TRANSFER)
+            .succession(Succession::HandedOver),
+        Event::TransferAborted { to } => with!(out, to)
+            .says("{node} gave up handing leadership to {to}, and leads on.")
+            .headline("{node} leads on: {to} did not take over")
+            .because(basis::TRANSFER)
+            .by(&[Rule::TransferHasDeadline]),
+        Event::TransferRefused { to, reason } => reasons::transfer(*reason, with!(out, to))
+            .says("{node} does not hand leadership to {to}: {reason}.")
+            .headline("{node} does not hand leadership to {to}")
+            .cites("thesis §3.10")
+            .answers(Answer::TransferRefused),
+        Event::TransferOver { to, leader } if to == leader => with!(out, to)
+            .says("{to} leads: {node} has handed leadership over.")
+            .because(basis::TRANSFER)
+            .answers(Answer::HandedOver),
+        Event::TransferOver { to, leader } => {
+            // A leader that leads on has the line of `TransferAborted`.
+            if *leader != out.node {
+                out.headline("{to} did not take over from {node}: {leader} leads");
+            }
+            with!(out, to, leader)
+                .says("{node} was handing leadership to {to}, and {leader} leads.")
+                .because(basis::TRANSFER)
+                .answers(Answer::NotHandedOver)
+        }
+        Event::LeadershipPreferred { to, zone, own, calm } => {
+            // People count from 1.
+            let (zone, own) = (zone.saturating_add(1), own.map(|own| text!("zone {own}", own = own.saturating_add(1))));
+            with!(out, to, zone, own, calm)
+                .says(
+                    "{node} wants {to} to lead: {to} is in preferred zone {zone}, and {node} in {own}. {to} responds \
+                     and has the log, and the cluster has been stable for {calm}.",
+                )
+                .headline("{to} is to lead, in zone {zone}")
+                .because(basis::PREFERENCE)
+                .by(&[Rule::HandOverInCalm])
+                .shows("zone of the target", &zone)
+                .shows("own zone", &own)
+                .shows("stable for", calm)
+        }
+    };
+}
+
+#[cfg(test)]
+#[path = "describe_tests.rs"]
+mod tests;

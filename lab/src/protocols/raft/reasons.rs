@@ -1,0 +1,198 @@
+//! What do the reasons mean that Raft's events carry?
+//!
+//! Each function completes one arm of `describe`.
+
+use quorumscope_core::event::{
+    ChangeRefusal, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason, TransferRefusal,
+};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::basis;
+use crate::text::{Count, Value, list, of_term, pair, text};
+use crate::trace::describe::{Description, Succession, with};
+use crate::trace::members::Part;
+
+impl Value for Limit {
+    fn text(&self) -> String {
+        match *self {
+            Self::Entries(count) => Count::Entries(count.into()).text(),
+            Self::Bytes(count) => Count::Bytes(count.into()).text(),
+        }
+    }
+}
+
+pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Description {
+    out.says("{node} set its election timer to {timeout} because {reason}.");
+    match reason {
+        TimerReason::Started => out.reason("it has just started"),
+        TimerReason::HeardLeader => out.reason("it heard from the leader").succession(Succession::HeardLeader),
+        TimerReason::GrantedVote => out.reason("it granted a vote"),
+        TimerReason::ElectionBegan => out.reason("it began an election"),
+        TimerReason::SteppedDown => out.reason("it stopped leading or competing"),
+        TimerReason::DiskHangs => out.reason("it cannot campaign while its disk hangs"),
+    }
+}
+
+pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut Description) -> &mut Description {
+    out.detail("{node} became a follower in term {term}");
+    match reason {
+        FollowerReason::HigherTerm => {
+            out.says("{node} became a follower in term {term}: it saw a higher term.").because(basis::HIGHER_TERM)
+        }
+        FollowerReason::LeaderOfThisTerm if leader.is_some() => with!(out, leader)
+            .says("{node} follows {leader}, which leads term {term}.")
+            .detail("{node} follows {leader} in term {term}")
+            .because(basis::ONE_LEADER),
+        FollowerReason::LeaderOfThisTerm => out
+            .says("{node} became a follower in term {term}: another node leads this term.")
+            .because(basis::ONE_LEADER),
+        FollowerReason::LeaderSilent => out
+            .says("{node} hears from no leader any more; without a vote it waits for the next one.")
+            .detail("{node} hears from no leader any more")
+            .cites("thesis §4.2"),
+        FollowerReason::Removed => out
+            .says("{node} stopped leading term {term}: its removal from the voters is committed.")
+            .headline("{node} stepped down: it has no vote any more")
+            .because(basis::REMOVED)
+            .succession(Succession::SteppedDown("{before} was removed from the cluster")),
+        FollowerReason::PreVoteLost => out
+            .says("{node} became a follower again in term {term}: too many refused its pre-vote.")
+            .because(basis::PRE_VOTE),
+        FollowerReason::DiskHangs => out
+            .says("{node} is a follower without a leader in term {term}: its disk hangs.")
+            .because(basis::DISK)
+            .by(&[Rule::LeaderDiskWorks]),
+        FollowerReason::QuorumLost => out
+            .says("{node} stopped leading term {term}: it heard from no quorum.")
+            .headline("{node} stopped leading term {term}: it heard from no majority")
+            .because(basis::CHECK_QUORUM)
+            .by(&[Rule::CheckQuorum])
+            .succession(Succession::SteppedDown("{before} heard from no majority and stopped leading")),
+    }
+}
+
+/// Fills `{theirs}`, `{own}` and `{comparison}` from the last entries of a candidate and a voter (§5.4.1).
+pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out: &mut Description) {
+    let ends = |(index, term)| match index {
+        LogIndex::ZERO => "is empty".into(),
+        _ => text!("ends with entry {entry}", entry = of_term(index, term)),
+    };
+    let last = |(index, term)| if index == LogIndex::ZERO { "(empty)".into() } else { pair(index, term) };
+    let comparison = match (theirs.0, own.0) {
+        (LogIndex::ZERO, LogIndex::ZERO) => "both logs are empty, so {candidate} is not behind",
+        _ if theirs == own => "{candidate}'s log {theirs}, as {node}'s does, so {candidate} is not behind",
+        _ if (theirs.1, theirs.0) > (own.1, own.0) => {
+            "{candidate}'s log {theirs} and {node}'s {own}, so {candidate} is not behind"
+        }
+        _ => "it did so although {candidate} is behind, as its log {theirs} and {node}'s {own}",
+    };
+    with!(out, theirs = ends(theirs), own = ends(own))
+        .clause("comparison", comparison)
+        .shows("candidate's last entry", &last(theirs))
+        .shows("own last entry", &last(own));
+}
+
+pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &mut Description {
+    match refusal {
+        Refusal::StaleTerm => out.reason("the request is of an older term than its own").because(basis::STALE_TERM),
+        Refusal::AlreadyVotedFor(other) => with!(out, other)
+            .reason("it has voted for {other} in this term")
+            .because(basis::ONE_VOTE)
+            .by(&[Rule::OneVotePerTerm]),
+        Refusal::LogBehind => out
+            .reason("{candidate} is behind, as its log {theirs} and {node}'s {own}")
+            .because(basis::UP_TO_DATE)
+            .by(&[Rule::UpToDateCheck]),
+        Refusal::LeaderAlive(other) => {
+            let reason =
+                if other == out.node { "it is the leader itself" } else { "it hears from {other}, the leader" };
+            with!(out, other).reason(reason);
+            match pre_vote {
+                true => out.because(basis::LEADER_ALIVE),
+                false => out.because(basis::VOTE_LEASE).by(&[Rule::VoteLease]),
+            }
+        }
+        Refusal::JustRestarted => out
+            .reason("it restarted a moment ago, and may have heard a leader right before")
+            .because(basis::VOTE_LEASE)
+            .cites("thesis §6.4.1")
+            .by(&[Rule::VoteLease]),
+        Refusal::DiskHangs => {
+            out.reason("its disk hangs, so it cannot store a vote").because(basis::DISK).by(&[Rule::LeaderDiskWorks])
+        }
+        Refusal::StoreLost => out
+            .reason("its store is lost, so what it once promised is unknown")
+            .because(basis::STORE_LOST)
+            .by(&[Rule::LostStoreDoesNotVote]),
+    }
+}
+
+pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Description {
+    match reason {
+        IgnoreReason::StaleTerm => out.reason("it is of an older term").cites("Raft §5.1"),
+        IgnoreReason::WrongRole => out.reason("it does not fit the role of {node}"),
+        IgnoreReason::Outdated => out.reason("it is an outdated reply"),
+        IgnoreReason::NotAMember => out.reason("{from} is not a member"),
+        IgnoreReason::Malformed => out.reason("it is malformed"),
+        IgnoreReason::TooLarge => out.reason("its snapshot exceeds {node}'s limit").cites("Raft §7, Figure 13"),
+        IgnoreReason::PartialStore => out.reason("{node} holds a part of the state and cannot become a full replica"),
+    }
+}
+
+/// Fills `{part}` with the node's own part in a configuration.
+pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
+    let joint: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
+    let (part, basis, rules): (_, _, &[Rule]) = match Part::of(out.node, members) {
+        Part::Voter | Part::Joining | Part::Leaving => ("", basis::JOINT, joint),
+        Part::Learner => (", in which it learns and has no vote yet", basis::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
+        Part::Observer => (", in which it observes", basis::OBSERVER, &[Rule::VotersConfirm]),
+        Part::Edge => (", in which it holds a part of the state", basis::EDGE, &[Rule::EdgeStartsAnew]),
+        Part::Spare | Part::StandsBy | Part::Retired => (", in which it is no member", basis::JOINT, joint),
+    };
+    out.clause("part", part).because(basis).by(rules)
+}
+
+pub(super) fn change(refusal: ChangeRefusal, out: &mut Description) -> &mut Description {
+    match refusal {
+        ChangeRefusal::NotLeader { leader } => with!(out, leader = list(leader.as_slice()))
+            .reason("it does not lead; the leader that it knows: {leader}")
+            .because(basis::NOT_LEADER)
+            .cites("Raft §6; thesis §4.1, §4.3"),
+        ChangeRefusal::Pending { index } => with!(out, index)
+            .reason("the change at index {index} is not over yet")
+            .because(basis::ONE_CHANGE)
+            .by(&[Rule::OneChangeAtATime]),
+        ChangeRefusal::NothingCommittedInTerm => out
+            .reason("it has committed nothing in its own term yet")
+            .because(basis::ONE_CHANGE)
+            .by(&[Rule::ChangeAfterOwnCommit]),
+        ChangeRefusal::NotCaughtUp(other) => {
+            with!(out, other).reason("{other} has not caught up").because(basis::CAUGHT_UP).by(&[Rule::PromoteCaughtUp])
+        }
+        ChangeRefusal::Nonsense(reason) => with!(out, reason = reason.to_string()),
+    }
+}
+
+pub(super) fn snapshot(reason: SnapshotReason, out: &mut Description) -> &mut Description {
+    match reason {
+        SnapshotReason::Entries(count) => {
+            with!(out, count = Count::Entries(count)).reason("{count} applied since the last one")
+        }
+        SnapshotReason::Bytes(bytes) => {
+            with!(out, bytes).reason("its log has grown by {bytes} bytes since the last one")
+        }
+        SnapshotReason::Interval(age) => with!(out, age).reason("the last one is {age} old"),
+        SnapshotReason::ByHand => out.reason("an operator asked for it"),
+    }
+}
+
+pub(super) fn transfer(refusal: TransferRefusal, out: &mut Description) -> &mut Description {
+    match refusal {
+        TransferRefusal::NotLeader => out.reason("it does not lead"),
+        TransferRefusal::LeadsAlready => out.reason("it leads itself"),
+        TransferRefusal::NotAVoter => out.reason("{to} has no vote"),
+        TransferRefusal::UnderWay(other) => with!(out, other).reason("leadership is on its way to {other}"),
+    }
+}

@@ -1,0 +1,237 @@
+//! Why did a Raft node vote as it did, and why is an entry committed or not?
+//!
+//! Votes are found in the records. Copies of an entry are counted in the view at the cursor.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::event::{CommitReason, Event as AnyEvent};
+use quorumscope_core::protocols::raft::{Event, Message};
+use quorumscope_core::quorum::{Majority, QuorumSystem as _, majority};
+use quorumscope_core::record::{AnyMessage, Body, Record};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Ticket};
+
+use super::basis;
+use crate::protocols::ProtocolName;
+use crate::text::{of_term, text};
+use crate::trace::describe::{Description, with};
+use crate::trace::why::committed::Support;
+use crate::trace::why::{Answer, Records, explain};
+use crate::view::View;
+
+/// Why `voter` gave or refused its latest vote; `candidate` and `term` narrow the question. Pre-votes do not count.
+/// Says as well whether the answer waited for the disk.
+pub(super) fn why_vote<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    voter: NodeId,
+    candidate: Option<NodeId>,
+    term: Option<Term>,
+) -> Option<Answer> {
+    let is_answer = |id: RecordId| lookup(id).is_some_and(|record| answer_to(record, voter).is_some());
+    let mut left = BTreeSet::new();
+    let mut answers = Vec::new();
+    let mut decided: Option<(&Record, NodeId)> = None;
+    for record in newest_first {
+        if let Some((vote, _)) = decided
+            && (vote.cause.is_none() || record.cause != vote.cause)
+        {
+            break; // The records of one step stand together and have one cause.
+        }
+        match &record.body {
+            Body::Departed { message, .. } if is_answer(*message) => {
+                left.insert(*message);
+            }
+            Body::Sent { .. } if answer_to(record, voter).is_some() => answers.push(record),
+            Body::Noted(AnyEvent::Raft(Event::VoteDecided { pre_vote: false, candidate: asked, term: of, .. }))
+                if decided.is_none()
+                    && record.node == Some(voter)
+                    && candidate.is_none_or(|candidate| candidate == *asked)
+                    && term.is_none_or(|term| term == *of) =>
+            {
+                decided = Some((record, *asked));
+            }
+            _ => {}
+        }
+    }
+    let (vote, asked) = decided?;
+    let mut explanation = explain(vote, ProtocolName::Raft, &lookup);
+    let answer = answers.iter().find(|record| vote.cause.is_some() && record.cause == vote.cause);
+    if let Some((record, (to, after))) = answer.and_then(|record| Some((record, answer_to(record, voter)?)))
+        && to == asked
+        && matches!(&vote.body, Body::Noted(AnyEvent::Raft(Event::VoteDecided { refusal: None, .. })))
+    {
+        let template = match after {
+            None => " The answer waited for no write.",
+            Some(_) if left.contains(&record.id) => " The answer left after write {ticket} was on disk.",
+            Some(_) => " The answer waits until write {ticket} is on disk.",
+        };
+        let ticket = after.map_or(0, |ticket| ticket.sequence);
+        explanation.sentence.push_str(&text!(template, ticket));
+        explanation.rules.push(Rule::PersistVoteBeforeReply.name());
+    }
+    Some(Answer { record: vote.id, explanation })
+}
+
+/// To whom `record` sends `voter`'s answer to a vote request, and what that waits for.
+fn answer_to(record: &Record, voter: NodeId) -> Option<(NodeId, Option<Ticket>)> {
+    match &record.body {
+        Body::Sent { to, message: AnyMessage::Raft(Message::RequestVoteReply(_)), after }
+            if record.node == Some(voter) =>
+        {
+            Some((*to, *after))
+        }
+        _ => None,
+    }
+}
+
+/// The members that hold an entry.
+#[derive(Default)]
+struct Copies {
+    durable: Vec<NodeId>,
+    unsynced: Vec<NodeId>,
+    lacking: Vec<NodeId>,
+    /// Learners, observers and edges: their copies do not count.
+    voteless: Vec<NodeId>,
+    is_quorum: bool,
+    is_joint: bool,
+}
+
+/// Counts the copies of an entry. Fills `{nodes}`; `{have}`, `{of}` and `{needed}` for the voters; and the same with
+/// `old_` for the outgoing half of a joint configuration.
+fn count(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Copies {
+    let members = view.members();
+    let mut copies = Copies { is_joint: members.is_joint(), ..Copies::default() };
+    for member in members.members() {
+        // A snapshot counts for the entries that it replaced.
+        let holder =
+            view.nodes.get(&member).filter(|node| node.term_at(index) == Some(term) || index < node.base.index);
+        match (members.is_voter(member), holder) {
+            (true, Some(node)) if node.durable >= index => copies.durable.push(member),
+            (true, Some(_)) => copies.unsynced.push(member),
+            (true, None) => copies.lacking.push(member),
+            (false, Some(_)) => copies.voteless.push(member),
+            (false, None) => {}
+        }
+    }
+    copies.is_quorum = Majority::of(&members, false).is_quorum(|voter| copies.durable.contains(&voter));
+    let tally = |half: &[NodeId]| {
+        let have = half.iter().filter(|voter| copies.durable.contains(voter)).count();
+        (have, half.len(), majority(u32::try_from(half.len()).unwrap_or(u32::MAX)))
+    };
+    let ((have, of, needed), (old_have, old_of, old_needed)) = (tally(&members.voters), tally(&members.outgoing));
+    with!(out, nodes = copies.durable, have, of, needed, old_have, old_of, old_needed);
+    let on_disk =
+        out.fill(if copies.is_joint { "{have} of {of} and {old_have} of {old_of}" } else { "{have} of {of}" });
+    let needed = out.fill(if copies.is_joint { "{needed} and {old_needed}" } else { "{needed}" });
+    out.shows("on disk", &on_disk).shows("needed", &needed);
+    copies
+}
+
+pub(super) fn support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> Support {
+    let mut out = Description::new(NodeId::default(), true);
+    let copies = count(view, index, term, &mut out);
+    let words = out.fill(match copies.is_joint {
+        true => "on {have} of {of} new and {old_have} of {old_of} old disks",
+        false => "on {have} of {of} disks",
+    });
+    Support { by: copies.durable, words }
+}
+
+pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
+    // An entry of an older term is committed by the one of the leader's own term that follows it.
+    let counted = counted_with(records, index).filter(|(with, _)| *with > index);
+    let own = |with: LogIndex| view.nodes.values().find_map(|node| node.term_at(with));
+    let counted = counted.and_then(|(with, known)| Some((with, known.or_else(|| own(with))?)));
+    let (with, of_leader) = counted.filter(|(_, of_leader)| *of_leader > term).unwrap_or((index, term));
+    let copies = count(view, with, of_leader, out);
+    with!(out, with = of_term(with, of_leader), term = of_leader).says(match (with == index, copies.is_joint) {
+        _ if !copies.is_quorum => {
+            "Entry {entry} is committed: a majority stored it while term {term} lasted. Now {have} of {of} voters hold \
+             it on disk ({nodes})."
+        }
+        (true, false) => {
+            "Entry {entry} is committed: {have} of {of} voters hold it on disk ({nodes}), and a majority stored it \
+             while term {term} lasted."
+        }
+        (true, true) => {
+            "Entry {entry} is committed: {have} of {of} voters of the new half and {old_have} of {old_of} of the old \
+             half hold it on disk ({nodes}). While members change, both halves need a majority."
+        }
+        (false, _) => {
+            "Entry {entry} is committed together with entry {with}: {have} of {of} voters hold that one on disk \
+             ({nodes}), and a majority stored it while term {term} lasted."
+        }
+    });
+}
+
+/// The last entry of those that were committed together with the one at `index`, and its term where that is told.
+fn counted_with<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    index: LogIndex,
+) -> Option<(LogIndex, Option<Term>)> {
+    let mut batch: Option<(Option<RecordId>, LogIndex, Term)> = None;
+    let mut counted = None;
+    for record in newest_first {
+        match &record.body {
+            // Those that are committed at once have one cause; the last of them comes first here.
+            Body::Decided { index: last, term } => {
+                let begun = batch.filter(|(cause, ..)| *cause == record.cause);
+                let (_, with, of_leader) = *batch.insert(begun.unwrap_or((record.cause, *last, *term)));
+                if *last == index {
+                    return Some((with, Some(of_leader)));
+                }
+            }
+            Body::Noted(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
+                if *from < index && index <= *to =>
+            {
+                counted = Some((*to, None));
+            }
+            _ => {}
+        }
+    }
+    counted
+}
+
+pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut Description) {
+    let copies = count(view, index, term, out);
+    let leader = view.leader().and_then(|leader| Some((leader, view.nodes.get(&leader)?.status.term)));
+    with!(out, held = copies.durable.len()).clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
+    match leader.filter(|(_, leads)| *leads > term) {
+        _ if !copies.is_quorum && copies.is_joint => out.says(
+            "Entry {entry} is not committed: two halves decide together, and {have} of the {needed} needed of the \
+             incoming one and {old_have} of the {old_needed} needed of the outgoing one hold it on disk{who}.",
+        ),
+        _ if !copies.is_quorum => {
+            out.says("Entry {entry} is not committed: {have} of the {needed} needed hold it on disk{who}.")
+        }
+        Some((leader, term)) => with!(out, leader, term)
+            .says(
+                "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is of an older term \
+                 than {leader}'s, who leads term {term}.",
+            )
+            .because(basis::OLDER_TERM)
+            .by(&[Rule::CommitOwnTermOnly]),
+        None => with!(out, term).says(
+            "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only from a \
+             holder that is still in term {term}, and no node's commit index covers it.",
+        ),
+    };
+    let others = [
+        (!copies.is_quorum, copies.unsynced, "In memory only: {nodes}."),
+        (!copies.is_quorum, copies.lacking, "Without it: {nodes}."),
+        (true, copies.voteless, "Copies without a vote, which do not count: {nodes}."),
+    ];
+    for (matters, nodes, template) in &others {
+        if *matters && !nodes.is_empty() {
+            out.adds(&text!(template, nodes));
+        }
+    }
+    if copies.is_joint {
+        out.by(&[Rule::JointConsensus]);
+    }
+}
+
+#[cfg(test)]
+#[path = "why_tests.rs"]
+mod tests;

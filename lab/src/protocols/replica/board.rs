@@ -1,0 +1,97 @@
+//! How do replicas become grids of votes?
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::record::Detail;
+use quorumscope_core::types::{NodeId, Sequence, Term};
+
+use crate::text::{Count, Value as _, text};
+use crate::trace::face::{Board, Column, Grid, Group, Reached, part_words, runs};
+use crate::trace::members::Part;
+use crate::view::{NodeView, View};
+
+/// A replica's heading and groups, from its status.
+type Content<'a> = &'a dyn Fn(&NodeView, &Detail, &Byzantine) -> Option<(String, Vec<Group>)>;
+
+/// One grid for each replica. The grid of a replica that does not run is empty.
+pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
+    let quorum = Byzantine::of(&view.voters, false);
+    let grid = |(id, node): (&NodeId, &NodeView)| {
+        let up = runs(node);
+        let votes = quorum.is_voter(*id);
+        let told = node.status.detail.as_deref().filter(|_| up).and_then(|detail| of(node, detail, &quorum));
+        let (mut words, mut groups) = told.unwrap_or_default();
+
+        let epoch = node.epoch();
+        // Of an epoch that is over, who votes in this one has heard nothing.
+        if !votes || epoch < view.epoch {
+            groups.clear();
+        }
+        words = match view.part(*id) {
+            part @ (Part::StandsBy | Part::Retired) => part_words(part).to_owned(),
+            _ if epoch < view.epoch => text!("still in epoch {epoch}", epoch),
+            _ if epoch > 0 => text!("epoch {epoch}, {doing}", epoch, doing = words),
+            _ => words,
+        };
+        Grid { node: *id, up, term: node.status.term, words, votes, rows: quorum.voters().to_vec(), groups }
+    };
+    let mut grids: Vec<Grid> = view.nodes.iter().map(grid).collect();
+    tell_batches_apart(&mut grids);
+    Board::Grids(grids)
+}
+
+/// Gives a letter to each of the digests that stand at one place, where there are more than one. A place is that of one
+/// instance and one protocol: what another one orders at this number is something else.
+fn tell_batches_apart(grids: &mut [Grid]) {
+    type Place = (u64, String, Option<&'static str>);
+    let place = |term: Term, group: &Group| -> Place {
+        (term.instance(), group.label.clone(), group.columns.first().map(|column| column.letter))
+    };
+    let mut known: Vec<(Place, Vec<Hash256>)> = Vec::new();
+    for grid in &*grids {
+        for group in &grid.groups {
+            let (place, Some(hash)) = (place(grid.term, group), group.hash) else { continue };
+            match known.iter_mut().find(|(other, _)| *other == place) {
+                Some((_, hashes)) if hashes.contains(&hash) => {}
+                Some((_, hashes)) => hashes.push(hash),
+                None => known.push((place, vec![hash])),
+            }
+        }
+    }
+    // The letters are those of the votes on their way.
+    known.iter_mut().for_each(|(_, hashes)| hashes.sort_unstable());
+    for grid in grids {
+        let term = grid.term;
+        for group in &mut grid.groups {
+            let at = place(term, group);
+            let hashes =
+                known.iter().find(|(other, hashes)| *other == at && hashes.len() > 1).map(|(_, hashes)| hashes);
+            let number = hashes.and_then(|hashes| hashes.iter().position(|hash| Some(*hash) == group.hash));
+            group.batch = number.and_then(|number| ('A'..='Z').nth(number));
+        }
+    }
+}
+
+/// The number of requests in a batch or block.
+pub(crate) fn requests(count: u64) -> String {
+    if count == 0 { "no requests".into() } else { Count::Requests(count).text() }
+}
+
+/// The group of one sequence number.
+pub(crate) fn slot(
+    sequence: Sequence,
+    hash: Option<Hash256>,
+    count: Option<u64>,
+    (reached, state): (Reached, &str),
+    columns: Vec<Column>,
+) -> Group {
+    let requests = count.map_or_else(|| "its requests are not here yet".into(), requests);
+    let words = text!("sequence number {sequence}: {requests}, {reached}", sequence, requests, reached = state);
+    Group { label: sequence.text(), words, hash, batch: None, reached, columns }
+}
+
+/// A group with one column, about leaving a view or a protocol.
+pub(crate) fn tally(label: String, words: String, column: Column) -> Group {
+    let reached = if column.full { Reached::Half } else { Reached::Open };
+    Group { label, words, hash: None, batch: None, reached, columns: vec![column] }
+}

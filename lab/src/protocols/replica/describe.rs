@@ -1,0 +1,175 @@
+//! What do the events mean that all Byzantine protocols share: epochs, evidence, state transfer, forged messages?
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::replica::evidence::{Conviction, Offence};
+use quorumscope_core::replica::{epoch, evidence};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{NodeId, Term};
+
+use crate::trace::describe::{Basis, Description, RoleCause, with};
+use crate::trace::lanes::Track;
+use crate::trace::operator::Answer;
+
+pub(crate) const MANUAL: &str = "docs/byzantine.md";
+pub(crate) const CHECKPOINT: Basis =
+    Basis("A state that a quorum has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
+pub(crate) const RETRY: Basis = Basis("Messages get lost, so a waiting replica asks for what it lacks.", "");
+pub(crate) const OPERATOR: Basis =
+    Basis("Only the operator's key changes the voters: otherwise a liar could replace the honest ones.", MANUAL);
+const ONE_EPOCH: Basis = Basis("A reconfiguration names its epoch, so a late copy has no effect.", MANUAL);
+const END: Basis = Basis(
+    "The first ordered reconfiguration ends the epoch. All honest replicas stop there, in the same state.",
+    MANUAL,
+);
+const CERTIFICATE: Basis = Basis(
+    "A quorum of the old voters signs the final state and the new voters. That certificate links the epochs.",
+    MANUAL,
+);
+const ROOT: Basis =
+    Basis("An epoch starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
+const BEHIND: Basis = Basis(
+    "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
+    MANUAL,
+);
+const EQUIVOCATION: &str =
+    "Two conflicting statements signed with one key prove a lie. Every receiver verifies them again.";
+const CONVICTION: &str =
+    "A conviction is ordered like a request, verified by each replica, and kept in the replicated state.";
+
+const EPOCH: Track = Track { begun_by_all: true, ..Track::new("epoch {number}", &["end", "link"]) };
+
+pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
+    use epoch::Event;
+    match event {
+        Event::ChangeVoid { reason } => with!(out, reason = reason.to_string())
+            .says("At {node} a change of members has no effect: {reason}.")
+            .detail("{node}: a change of members has no effect: {reason}")
+            .because(ONE_EPOCH)
+            .answers(Answer::Invalid),
+        Event::ChangeRefused => out
+            .says("{node} dropped a change of members that the operator has not signed.")
+            .headline("{node} dropped a change that is not the operator's")
+            .because(OPERATOR)
+            .by(&[Rule::EpochChangeByOperatorOnly])
+            .answers(Answer::Refused),
+        Event::ChangeUnheard { votes } => out
+            .reason(if *votes {
+                "it lost its store and no longer takes part"
+            } else {
+                "it has no vote, and passes nothing on"
+            })
+            .says("{node} ignores a change of members: {reason}. Ask one that votes.")
+            .headline("{node} ignores a change of members")
+            .because(OPERATOR)
+            .answers(Answer::Refused),
+        Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
+            .says("At {node} epoch {epoch} ends with {sequence}: from there on {voters} vote.")
+            .headline("{node}: epoch {epoch} ends with {sequence}")
+            .because(END)
+            .by(&[Rule::EpochEndsAtChange])
+            .shows("epoch", epoch)
+            .shows("n", sequence)
+            .shows("voters", voters)
+            .step(&EPOCH, Term(0), epoch.saturating_add(1), 0),
+        Event::LinkSigned { epoch, sequence } => with!(out, epoch, sequence)
+            .says("{node} took a snapshot after {sequence} and signs the certificate for epoch {epoch}.")
+            .detail("{node} signs the certificate for epoch {epoch}")
+            .because(CERTIFICATE)
+            .step(&EPOCH, Term(0), *epoch, 1),
+        Event::Begun { epoch, sequence, voters, by, with_state, votes } => {
+            let most = Byzantine::of(voters, false).faulty();
+            with!(out, epoch, sequence, voters, most)
+                .clause("may", if most == 0 { "none of them may lie" } else { "{most} of them may lie" })
+                .because(ROOT)
+                .by(&[Rule::EpochLinkOfQuorum])
+                .shows("epoch", epoch)
+                .shows("n", sequence)
+                .shows("signed by", by)
+                .step(&EPOCH, Term(0), *epoch, 2)
+                .role(RoleCause::Change)
+                .adopts(&Membership { voters: voters.clone(), ..Membership::default() });
+            match votes {
+                true => out
+                    .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
+                    .says("{node} begins epoch {epoch} after {sequence} and {state}: {voters} vote; {may}.")
+                    .headline("{node} begins epoch {epoch}: {voters} vote; {may}"),
+                false => out
+                    .says(
+                        "{node} has no vote in epoch {epoch}, which begins after {sequence}: {voters} vote; {may}. It \
+                         keeps its state for them.",
+                    )
+                    .headline("{node} has no vote in epoch {epoch}: {voters} vote; {may}"),
+            }
+        }
+        Event::LinkRefused { from } => with!(out, from)
+            .says("{node} refused an epoch certificate of {from}: it is out of order, or lacks a quorum.")
+            .headline("{node} refused an epoch certificate of {from}")
+            .because(CERTIFICATE)
+            .by(&[Rule::EpochLinkOfQuorum]),
+        Event::Behind { from, epoch } => with!(out, from, epoch)
+            .says("{node} heard of epoch {epoch} from {from}, and reports its own epoch.")
+            .detail("{node} is behind epoch {epoch}")
+            .because(BEHIND),
+    };
+}
+
+pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
+    use evidence::Event;
+    match event {
+        Event::Found(conviction) => convicts(conviction, EQUIVOCATION, out)
+            .says("{node} found out that {culprit} lies: it {offence}.")
+            .headline("{node} found out that {culprit} lies"),
+        Event::Heard { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
+            .says("{from} proves to {node} that {culprit} lies: it {offence}."),
+        Event::Unfounded { from } => with!(out, from)
+            .says("{from} sent {node} evidence that proves no lie.")
+            .because(Basis("Statements that an honest node could have signed are no evidence.", MANUAL)),
+        Event::Convicted(conviction) => convicts(conviction, CONVICTION, out)
+            .says("{node} applied the conviction of {culprit}: it {offence}.")
+            .headline("{node}: {culprit} is convicted, it {offence}"),
+    };
+}
+
+fn convicts<'a>(conviction: &Conviction, principle: &'static str, out: &'a mut Description) -> &'a mut Description {
+    let (offence, section) = offence(conviction.offence);
+    with!(out, culprit = conviction.culprit)
+        .clause("offence", offence)
+        .because(Basis(principle, section))
+        .shows("offence", &conviction.offence.name())
+        .shows("instance", &conviction.instance)
+        .shows("evidence", &conviction.name())
+}
+
+/// What a liar did, to complete "it …", and the section that forbids it.
+pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
+    match offence {
+        Offence::TwoValues => ("signed two batches for one sequence number of one view", "PBFT §4.2"),
+        Offence::HidPrepared => ("hid a prepared batch in its view change", "PBFT §4.4"),
+        Offence::UnfoundedNewView => ("sent a new view that does not follow from its view changes", "PBFT §4.4"),
+        Offence::TwoNewViews => ("sent two different new-view messages for one view", "PBFT §4.4"),
+        Offence::TwoBlocks => ("proposed or voted for two blocks in one view", "HotStuff §5"),
+        Offence::HidCertificate => ("hid a quorum certificate in its timeout", "DiemBFT v4, “Pacemaker”"),
+        Offence::TwoHistories => ("acknowledged two histories for one sequence number of one term", MANUAL),
+        Offence::HidHistory => ("named a prepare certificate and later hid it", MANUAL),
+        Offence::TwoStops => ("signed two different stop statements for one instance", MANUAL),
+    }
+}
+
+/// A replica fetched a state that does not match its checkpoint.
+pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Description {
+    with!(out, by)
+        .says(match by {
+            Some(_) => "{node} discarded the state that {by} sent: its hash does not match the checkpoint.",
+            None => "{node} discarded the state that it fetched: its hash does not match the checkpoint.",
+        })
+        .headline("{node} discarded an invalid state")
+}
+
+/// A replica received a message with an invalid signature.
+pub(crate) fn forged(from: NodeId, out: &mut Description) -> &mut Description {
+    with!(out, from)
+        .says("{node} discarded a message of {from}: a signature in it is invalid.")
+        .headline("{node} refused a forged message on {from}'s channel")
+        .because(Basis("A message with an invalid signature proves nothing, not even who sent it.", ""))
+}

@@ -1,0 +1,48 @@
+//! How do the messages look that all Byzantine protocols share?
+
+use quorumscope_core::replica::epoch::Message;
+use quorumscope_core::replica::evidence::{Evidence, Offence};
+use quorumscope_core::replica::{Checkpoint, Chunk, FetchChunk};
+
+use crate::text::{Count, text, values};
+use crate::trace::face::{MessageFace, MessageKind};
+
+pub(crate) fn epoch(message: &Message) -> MessageFace {
+    match message {
+        Message::Word(end) => MessageKind::Checkpoint
+            .face(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
+            .with(values![n = end.checkpoint.sequence, d = end.checkpoint.snapshot]),
+        Message::Links(links) => match links.last() {
+            Some(link) => MessageKind::Proof
+                .face("Certificates up to epoch {epoch}", values![epoch = link.epoch, n = link.checkpoint.sequence])
+                .with(&[("voters", &link.members.voters), ("signed by", &Vec::from_iter(link.certificate.voters()))]),
+            None => MessageKind::Proof.face("No epoch certificates", &[]),
+        },
+        Message::Here { epoch } => MessageKind::Question.face("In epoch {epoch}", values![epoch]),
+    }
+}
+
+pub(crate) fn evidence(evidence: &Evidence) -> MessageFace {
+    let (against, offence) = (evidence.culprit(), evidence.offence().ok().map(Offence::name));
+    MessageKind::Proof.face("Evidence against {against}", values![against, offence, instance = evidence.instance()])
+}
+
+pub(crate) fn forwarded(requests: usize) -> MessageFace {
+    MessageKind::Forwarded.face(&text!("Request, passed on: {count}", count = Count::Requests(requests as u64)), &[])
+}
+
+pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageFace {
+    MessageKind::Checkpoint.face("Checkpoint {n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+}
+
+pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageFace {
+    MessageKind::Proof.face("Proof of checkpoint {n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+}
+
+pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> MessageFace {
+    MessageKind::SnapshotReply.face("State, from byte {offset}", values![snapshot, offset])
+}
+
+pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageFace {
+    MessageKind::Snapshot.face("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
+}

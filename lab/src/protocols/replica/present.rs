@@ -1,0 +1,101 @@
+//! What do the Byzantine protocols share in how they are shown?
+//!
+//! Their commits rest on certificates. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::record::{Body, Record, Role};
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use crate::text::text;
+use crate::trace::describe::{Basis, Description, Proof, describe, with};
+use crate::trace::face;
+use crate::trace::present::{Presentation, Sections};
+use crate::trace::why::Records;
+use crate::trace::why::committed::{Support, known_to};
+use crate::view::View;
+
+const CERTIFIED: Basis =
+    Basis("A replica appends only what a quorum has certified as committed; copies on other disks do not matter.", "");
+
+pub(crate) const BASE: Presentation = Presentation {
+    era: "view",
+    requests_go: "to the leader first, and after a while to all",
+    role_words,
+    sections: Sections { network: "PBFT §2", clients: "PBFT §4.1", retries: "PBFT §4.1", snapshots: "PBFT §4.3" },
+    commit: CERTIFIED,
+    conflict: Basis("While at most f replicas lie, no two honest ones commit different entries at one index.", ""),
+    decided: "Entry {index} is committed: an honest replica holds its certificates and has it in its log.",
+    // Their logs hold no configurations: epochs name the voters.
+    members_at: |view, _| Membership { voters: view.voters.clone(), ..Membership::default() },
+    support,
+    why_committed,
+    why_uncommitted,
+    ..Presentation::BASE
+};
+
+pub(crate) fn role_words(role: Role) -> &'static str {
+    match role {
+        Role::Follower => "replica",
+        Role::Learner => "no vote",
+        Role::PreCandidate | Role::Candidate | Role::Leader | Role::Observer | Role::Edge => face::role_words(role),
+    }
+}
+
+fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> Support {
+    match proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.support) {
+        Some((template, by)) => Support { words: text!(template, have = by.len(), of = view.voters.len()), by },
+        None => known_to(view, index),
+    }
+}
+
+fn why_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
+    let (of, needed) = (view.voters.len(), Byzantine::of(&view.voters, false).needed());
+    with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
+    match proof(records, Some(out.node), index) {
+        Some((Record { body: Body::Noted(event), .. }, template)) => {
+            let mut certificate = Description::new(out.node, true);
+            describe(event, &mut certificate);
+            out.reason(&certificate.fill(template)).says("{reason}")
+        }
+        _ => out.says(
+            "Entry {entry} is committed: {node} holds certificates for it, signed by {needed} of {of} replicas or \
+             more.",
+        ),
+    };
+}
+
+fn why_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
+    out.says(
+        "Entry {entry} is committed for {node}, which holds the certificates; no honest replica has applied it yet.",
+    )
+    .because(CERTIFIED);
+}
+
+/// The event that proved the commit of `index` to `node`, or to the last replica that learned it; and its template.
+fn proof<'a>(
+    newest_first: Records<'_, 'a>,
+    mut node: Option<NodeId>,
+    index: LogIndex,
+) -> Option<(&'a Record, &'static str)> {
+    let (mut batch, mut chain) = (None, None);
+    for record in newest_first {
+        if node.is_some() && record.node != node {
+            continue;
+        }
+        match Description::facts(record).and_then(|facts| facts.proof) {
+            Some(Proof::Executed { sequence, entries, last }) if index <= last && last.0 - index.0 < entries => {
+                (node, batch) = (record.node, Some(sequence))
+            }
+            Some(Proof::Batch(sequence, why)) if batch == Some(sequence) => return Some((record, why)),
+            Some(Proof::BatchesThrough(sequence, why)) if batch.is_some_and(|batch| batch <= sequence) => {
+                return Some((record, why));
+            }
+            // The log ended before this entry, so the commit after this one covered it.
+            Some(Proof::EntriesThrough(last, _)) if last < index => break,
+            Some(Proof::EntriesThrough(_, why)) => (node, chain) = (record.node, Some((record, why))),
+            _ => {}
+        }
+    }
+    chain
+}

@@ -1,0 +1,248 @@
+//! How do values become text?
+//!
+//! A sentence is a template with named places (`{node}`) and stands where it is used. Templates pass through `fill`, so
+//! the English text can serve as a translation key. This module imports nothing else of the laboratory.
+
+use core::fmt;
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Span, Term, Wall};
+
+/// A value that can fill a place of a template.
+pub(crate) trait Value {
+    /// The value as it reads in a sentence.
+    fn text(&self) -> String;
+}
+
+/// Values by the names of their places.
+pub(crate) type Values<'a> = &'a [(&'static str, &'a dyn Value)];
+
+/// Builds [`Values`]: `values![node, index = entry.index]`.
+macro_rules! values {
+    (@one $name:ident) => { &$name };
+    (@one $name:ident $value:expr) => { &$value };
+    ($($name:ident $(= $value:expr)?),* $(,)?) => {
+        &[$((stringify!($name), $crate::text::values!(@one $name $($value)?) as &dyn $crate::text::Value)),*]
+    };
+}
+
+/// Fills a template: `text!("{node} holds {index}", node, index = entry.index)`.
+macro_rules! text {
+    ($template:expr, $($values:tt)*) => { $crate::text::fill($template, $crate::text::values![$($values)*]) };
+}
+pub(crate) use {text, values};
+
+macro_rules! displayed {
+    ($($type:ty),+) => {
+        $(impl Value for $type {
+            fn text(&self) -> String {
+                self.to_string()
+            }
+        })+
+    };
+}
+displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Sequence, Hash256, Digest, Wall);
+
+impl<T: Value + ?Sized> Value for &T {
+    fn text(&self) -> String {
+        T::text(self)
+    }
+}
+
+impl<T: Value> Value for Option<T> {
+    fn text(&self) -> String {
+        self.as_ref().map_or_else(|| "none".into(), T::text)
+    }
+}
+
+impl Value for Term {
+    fn text(&self) -> String {
+        self.0.text()
+    }
+}
+
+impl Value for Span {
+    fn text(&self) -> String {
+        match (self.0 / 1_000, self.0 % 1_000 / 100) {
+            (0, _) => format!("{} µs", self.0),
+            (millis, 0) => format!("{millis} ms"),
+            (millis, tenths) => format!("{millis}.{tenths} ms"),
+        }
+    }
+}
+
+impl Value for Vec<NodeId> {
+    fn text(&self) -> String {
+        list(self)
+    }
+}
+
+impl Value for Membership {
+    fn text(&self) -> String {
+        members(self)
+    }
+}
+
+/// Puts values into the places of a template. A place without a value stays open.
+pub(crate) fn fill(template: &str, values: Values<'_>) -> String {
+    substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.text()))
+}
+
+/// Like [`fill`], for values that are text already.
+pub(crate) fn fill_texts(template: &str, values: &[(&'static str, String)]) -> String {
+    substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone()))
+}
+
+fn substitute(template: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
+    let mut parts = template.split('{');
+    let mut text = String::from(parts.next().unwrap_or_default());
+    for part in parts {
+        match part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest))) {
+            Some((value, rest)) => text.extend([value.as_str(), rest]),
+            None => text.extend(["{", part]),
+        }
+    }
+    text
+}
+
+/// A number with its noun: `1 entry`, `3 entries`.
+pub(crate) enum Count {
+    Blocks(u64),
+    Bytes(u64),
+    Entries(u64),
+    Reads(u32),
+    Requests(u64),
+    Votes(usize),
+}
+
+impl Value for Count {
+    fn text(&self) -> String {
+        let (count, one, many) = match *self {
+            Self::Blocks(count) => (count, "1 block", "{count} blocks"),
+            Self::Bytes(count) => (count, "1 byte", "{count} bytes"),
+            Self::Entries(count) => (count, "1 entry", "{count} entries"),
+            Self::Reads(count) => (count.into(), "1 read", "{count} reads"),
+            Self::Requests(count) => (count, "1 request", "{count} requests"),
+            Self::Votes(count) => (count as u64, "1 vote", "{count} votes"),
+        };
+        text!(if count == 1 { one } else { many }, count)
+    }
+}
+
+/// An entry as position and term: `(7, t1)`.
+pub(crate) fn pair(index: LogIndex, term: Term) -> String {
+    format!("({index}, {term})")
+}
+
+/// An entry in a sentence: `7 of term 1`.
+pub(crate) fn of_term(index: LogIndex, term: Term) -> String {
+    format!("{index} of term {}", term.within_instance().0)
+}
+
+/// `entry 6`, `entries 6–8`.
+pub(crate) fn entries(first: LogIndex, last: LogIndex) -> String {
+    if first == last { format!("entry {first}") } else { format!("entries {first}–{last}") }
+}
+
+/// `n1, n2, n4`; `nobody` where the list is empty.
+pub(crate) fn list(nodes: &[NodeId]) -> String {
+    if nodes.is_empty() {
+        return "nobody".into();
+    }
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// `voters n1, n2; together with voters n3; learners n4; observers n5`.
+pub(crate) fn members(members: &Membership) -> String {
+    let Membership { voters, outgoing, learners, observers, edges } = members;
+    let part = |name: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{name} {}", list(nodes)));
+    let outgoing = part("together with voters", outgoing);
+    let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
+    let (observers, edges) = (part("observers", observers), part("edges", &edges));
+    let parts = [part("voters", voters), outgoing, part("learners", learners), observers, edges];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+/// What an operator asks for: `ask n1 to add n4, promote n3, remove n2`.
+pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> String {
+    let MembershipChange { add, promote, remove, observe, edge, demote } = change;
+    let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
+    let observe = part("observe with", observe);
+    let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
+    let (demote, edges) = (part("demote", demote), part("subscribe", &edges));
+    let parts = [part("add", add), part("promote", promote), demote, part("remove", remove), observe, edges];
+    let parts = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    format!("{node} is asked to change the members: {parts}")
+}
+
+/// The result of a client's operation, as records and scenario files spell it.
+///
+/// The spelling belongs to those file formats and is never translated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Recorded<'a> {
+    /// The operation returns no value.
+    Done,
+    /// The key had no value.
+    Nothing,
+    /// The state machine refused, for this reason.
+    Refused(&'a str),
+    /// The value.
+    Value(&'a str),
+}
+
+impl<'a> Recorded<'a> {
+    pub(crate) fn parse(result: &'a str) -> Self {
+        match result {
+            "" | "done" => Self::Done,
+            "nothing" => Self::Nothing,
+            _ => result.strip_prefix("refused: ").map_or(Self::Value(result), Self::Refused),
+        }
+    }
+}
+
+impl fmt::Display for Recorded<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done => f.write_str("done"),
+            Self::Nothing => f.write_str("nothing"),
+            Self::Refused(reason) => write!(f, "refused: {reason}"),
+            Self::Value(value) => f.write_str(value),
+        }
+    }
+}
+
+/// A recorded result in words that can stand alone.
+pub(crate) fn answered(result: &str) -> &str {
+    if Recorded::parse(result) == Recorded::Nothing { "no value" } else { result }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recorded_result_is_read_as_it_was_written() {
+        for result in [Recorded::Done, Recorded::Nothing, Recorded::Refused("too old"), Recorded::Value("1")] {
+            assert_eq!(Recorded::parse(&result.to_string()), result);
+        }
+    }
+
+    #[test]
+    fn places_are_filled_once_and_values_are_not_read_again() {
+        assert_eq!(fill("{a} and {b}", &[("a", &"{b}"), ("b", &2_u32)]), "{b} and 2");
+    }
+
+    #[test]
+    fn a_place_without_a_value_and_a_lonely_brace_stay_as_they_are() {
+        assert_eq!(fill("{a} {", &[]), "{a} {");
+    }
+
+    #[test]
+    fn spans_are_read_in_the_unit_that_fits() {
+        assert_eq!(Span(212_000).text(), "212 ms");
+        assert_eq!(Span(1_560).text(), "1.5 ms");
+        assert_eq!(Span(300).text(), "300 µs");
+    }
+}

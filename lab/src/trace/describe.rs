@@ -1,0 +1,270 @@
+//! What does an event mean?
+//!
+//! Each protocol answers in one function, `protocols::NAME::describe::describe`, with one arm for each event. The arm
+//! fills a [`Description`]: sentence, line, principle, section, rules, and the facts that logic needs. Logic reads the
+//! facts and never the text. Read `present` for all else that a protocol supplies.
+
+use quorumscope_core::event::Event;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
+
+use super::lanes::{Step, Track};
+use super::narrate::{Line, Weight};
+use super::operator::Answer;
+use super::present::Presentation;
+use super::timeline::MarkKind;
+use super::why::Explanation;
+use crate::protocols::{self, hybrid, replica};
+use crate::text::{Value, Values, fill_texts};
+
+/// What a rule is for, in a sentence, and the section of the paper that states it. Either may be empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Basis(pub(crate) &'static str, pub(crate) &'static str);
+
+/// How an event explains the role of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RoleCause {
+    /// The node took a new role.
+    Change,
+    /// The node recovered its state after a start.
+    Recovery,
+}
+
+/// The part that an event plays in a change of leaders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Succession {
+    /// The node heard from its leader.
+    HeardLeader,
+    /// The leader stepped down. The template says why, and calls it `{before}`.
+    SteppedDown(&'static str),
+    /// The leader told the node to campaign.
+    HandedOver,
+    /// The node began to campaign.
+    Campaigned,
+    /// The node won. The template says how, with the event's values.
+    Elected(&'static str),
+    /// The node gave up a view.
+    GaveUp,
+    /// The node entered a view that this leader leads by rotation.
+    TurnOf(NodeId),
+}
+
+/// What an event proves about commits that rest on certificates. A template answers "why is it committed?" with the
+/// event's values, `{entry}`, and the quorum as `{needed}` of `{of}`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// This batch became so many entries, up to `last`.
+    Executed { sequence: Sequence, entries: u64, last: LogIndex },
+    /// This batch is committed.
+    Batch(Sequence, &'static str),
+    /// All batches up to this one are committed.
+    BatchesThrough(Sequence, &'static str),
+    /// All entries up to this one are committed.
+    EntriesThrough(LogIndex, &'static str),
+}
+
+/// Everything that any surface says about one record. Templates always have the place `{node}`.
+#[derive(Default)]
+pub(crate) struct Description {
+    /// The node that made the record.
+    pub(crate) node: NodeId,
+    /// Whether the caller wants text. Scans over many records want only the facts, and format no values.
+    pub(crate) wants_text: bool,
+    values: Vec<(&'static str, String)>,
+    sentence: &'static str,
+    pub(crate) line: Option<(Weight, &'static str)>,
+    explanation: Explanation,
+    pub(crate) step: Option<Step>,
+    pub(crate) role: Option<RoleCause>,
+    pub(crate) succession: Option<Succession>,
+    pub(crate) answer: Option<Answer>,
+    pub(crate) mark: Option<MarkKind>,
+    pub(crate) members: Option<Membership>,
+    pub(crate) proof: Option<Proof>,
+    pub(crate) support: Option<(&'static str, Vec<NodeId>)>,
+}
+
+/// Names values for the templates of a [`Description`]: `with!(out, term, index = last)`.
+macro_rules! with {
+    ($out:expr, $($values:tt)*) => { $out.with($crate::text::values![$($values)*]) };
+}
+pub(crate) use with;
+
+impl Description {
+    pub(crate) fn new(node: NodeId, wants_text: bool) -> Self {
+        let mut out = Self { node, wants_text, ..Self::default() };
+        with!(out, node);
+        out
+    }
+
+    /// The facts of an event, without text. Other records have none.
+    pub(crate) fn facts(record: &Record) -> Option<Self> {
+        let Body::Noted(event) = &record.body else { return None };
+        let mut out = Self::new(record.node.unwrap_or_default(), false);
+        describe(event, &mut out);
+        Some(out)
+    }
+
+    pub(crate) fn with(&mut self, values: Values<'_>) -> &mut Self {
+        if self.wants_text {
+            self.values.extend(values.iter().map(|(name, value)| (*name, value.text())));
+        }
+        self
+    }
+
+    /// Fills a place with a template of its own, from the values named so far.
+    pub(crate) fn clause(&mut self, place: &'static str, template: &str) -> &mut Self {
+        if self.wants_text {
+            self.values.push((place, self.fill(template)));
+        }
+        self
+    }
+
+    /// The clause for the place `{reason}`.
+    pub(crate) fn reason(&mut self, template: &str) -> &mut Self {
+        self.clause("reason", template)
+    }
+
+    /// The sentence. It states only what the record holds: with a rule off, that may contradict the principle.
+    pub(crate) fn says(&mut self, template: &'static str) -> &mut Self {
+        self.sentence = template;
+        self
+    }
+
+    /// Appends a further sentence, from the values named so far.
+    pub(crate) fn adds(&mut self, template: &str) -> &mut Self {
+        let sentence = self.fill(template);
+        self.explanation.sentence.extend([" ", &sentence]);
+        self
+    }
+
+    /// A line for the list of events, which screen readers also read aloud.
+    pub(crate) fn headline(&mut self, template: &'static str) -> &mut Self {
+        self.line = Some((Weight::Headline, template));
+        self
+    }
+
+    /// A line for the list of events only.
+    pub(crate) fn detail(&mut self, template: &'static str) -> &mut Self {
+        self.line = Some((Weight::Detail, template));
+        self
+    }
+
+    /// The principle and its section.
+    pub(crate) fn because(&mut self, Basis(principle, section): Basis) -> &mut Self {
+        self.explanation.principle = principle;
+        self.cites(section)
+    }
+
+    /// The section alone.
+    pub(crate) fn cites(&mut self, section: &'static str) -> &mut Self {
+        self.explanation.paper = section;
+        self
+    }
+
+    /// The switchable rules that apply.
+    pub(crate) fn by(&mut self, rules: &[Rule]) -> &mut Self {
+        if self.wants_text {
+            self.explanation.rules.extend(rules.iter().map(|rule| rule.name()));
+        }
+        self
+    }
+
+    /// A value that decided, for the table under the sentence.
+    pub(crate) fn shows(&mut self, label: &'static str, value: &dyn Value) -> &mut Self {
+        if self.wants_text {
+            self.explanation.values.push((label, value.text()));
+        }
+        self
+    }
+
+    /// Item `number` of a track enters a phase, in this term. The phase after the last one ends it.
+    pub(crate) fn step(&mut self, track: &'static Track, term: Term, number: u64, phase: usize) -> &mut Self {
+        self.step = Some(Step { track, term, number, phase });
+        self
+    }
+
+    pub(crate) fn role(&mut self, cause: RoleCause) -> &mut Self {
+        self.role = Some(cause);
+        self
+    }
+
+    /// The node recovered what this protocol keeps across a restart.
+    pub(crate) fn recovers(&mut self, protocol: &Presentation) -> &mut Self {
+        self.because(protocol.durable.0).by(protocol.durable.1).role(RoleCause::Recovery)
+    }
+
+    pub(crate) fn succession(&mut self, part: Succession) -> &mut Self {
+        self.succession = Some(part);
+        self
+    }
+
+    pub(crate) fn proves(&mut self, proof: Proof) -> &mut Self {
+        self.proof = Some(proof);
+        self
+    }
+
+    /// The signers of a commit certificate, and a template that counts them as `{have}` of `{of}`.
+    pub(crate) fn signed(&mut self, by: &[NodeId], template: &'static str) -> &mut Self {
+        self.support = Some((template, by.to_vec()));
+        self
+    }
+
+    /// The event answers an operator.
+    pub(crate) fn answers(&mut self, answer: Answer) -> &mut Self {
+        self.answer = Some(answer);
+        self
+    }
+
+    /// The event gets a mark on the timeline.
+    pub(crate) fn mark(&mut self, kind: MarkKind) -> &mut Self {
+        self.mark = Some(kind);
+        self
+    }
+
+    /// The node uses this configuration from now on.
+    pub(crate) fn adopts(&mut self, members: &Membership) -> &mut Self {
+        self.members = Some(members.clone());
+        self
+    }
+
+    /// Turns this into the description of an inner protocol's event: its texts become `{sentence}` and `{line}` of new
+    /// templates, and it says nothing about the outer protocol's roles and phases.
+    pub(crate) fn nest(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
+        if let Some((weight, inner)) = self.line {
+            self.clause("line", inner).line = Some((weight, line));
+        }
+        (self.step, self.role, self.succession, self.proof) = (None, None, None, None);
+        self.clause("sentence", self.sentence).says(sentence)
+    }
+
+    pub(crate) fn fill(&self, template: &str) -> String {
+        fill_texts(template, &self.values)
+    }
+
+    pub(crate) fn to_line(&self) -> Option<Line> {
+        self.line.map(|(weight, template)| Line { text: self.fill(template), weight })
+    }
+
+    pub(crate) fn to_explanation(&self) -> Explanation {
+        Explanation { sentence: self.fill(self.sentence) + &self.explanation.sentence, ..self.explanation.clone() }
+    }
+}
+
+macro_rules! dispatch {
+    ($($variant:ident $module:ident,)+) => {
+        /// Describes an event of any protocol.
+        pub(crate) fn describe(event: &Event, out: &mut Description) {
+            match event {
+                $(Event::$variant(event) => protocols::$module::describe::describe(event, out),)+
+                Event::Rounds(event) => hybrid::describe::rounds(event, out),
+                Event::Opening(event) => hybrid::describe::opening(event, out),
+                Event::Evidence(event) => replica::describe::evidence(event, out),
+                Event::Epoch(event) => replica::describe::epoch(event, out),
+            }
+        }
+    };
+}
+quorumscope_core::with_protocols!(dispatch);

@@ -1,0 +1,194 @@
+//! What does a protocol supply so that every surface can show it?
+//!
+//! Three modules in its folder: `describe` for events, `messages` for messages, and `present` with its
+//! [`Presentation`]. The registry generates the dispatch, so no other code names the protocol.
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::record::{AnyMessage, Record, Role};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::describe::{Basis, Description};
+use super::face::{self, Board, Look, MessageFace, Subject, ThreatFace};
+use super::why::committed::{self, Support};
+use super::why::{Answer, Lookup, Records, Rounds, role};
+use crate::protocols;
+use crate::protocols::ProtocolName;
+use crate::view::{NodeView, View};
+
+/// Draws a board with at most so many columns.
+type DrawBoard = fn(&View, usize) -> Board;
+
+/// A protocol's vocabulary, and its answers to the questions that the page asks.
+pub struct Presentation {
+    /// Its name for people.
+    pub title: &'static str,
+    /// What it calls the period of one leader: term, view, ballot.
+    pub era: &'static str,
+    /// Where a client sends a request.
+    pub requests_go: &'static str,
+    /// Whether leaders change all the time, without any fault.
+    pub rotates: bool,
+    /// What may delay a change of voters.
+    pub change_waits: Option<&'static str>,
+    /// Why no node leads, if the protocol has a reason of its own.
+    pub leaderless: fn(&View) -> Option<&'static str>,
+    /// The name of an inner protocol, if the term belongs to one.
+    pub(crate) inner_era: fn(Term) -> Option<&'static str>,
+    pub(crate) role_words: fn(Role) -> &'static str,
+    /// The name of a leader whose view is over.
+    pub(crate) old_leader: &'static str,
+    /// What a candidate did: completes "n1 …".
+    pub(crate) campaigned: &'static str,
+    /// Its own kinds of messages, for the help sheet.
+    pub(crate) kinds: &'static [&'static Look],
+    /// What its hard state holds: completes "n1 began to write …".
+    pub(crate) hard_state: &'static str,
+    /// What survives a restart, and the rules that ensure it.
+    pub(crate) durable: (Basis, &'static [Rule]),
+    /// The rules that silence a node with a new disk.
+    pub(crate) new_disk: &'static [Rule],
+    pub(crate) sections: Sections,
+    /// What a commit rests on.
+    pub(crate) commit: Basis,
+    /// Why an entry loses to another one at its index.
+    pub(crate) conflict: Basis,
+    /// The sentence for the instant of a commit, with `{index}` or `{entry}`.
+    pub(crate) decided: &'static str,
+    /// The name of its board, and the function that draws it.
+    pub(crate) board: Option<(&'static str, DrawBoard)>,
+    /// The configuration that a node uses.
+    pub(crate) members_at: fn(&View, &NodeView) -> Membership,
+    /// Whether a voter (first) refuses a candidate (second) because of its log.
+    pub(crate) refuses_log: fn(&NodeView, &NodeView) -> bool,
+    /// The proposals that a node has accepted, where proposals for one position may differ.
+    pub(crate) subjects: fn(&NodeView) -> Vec<Subject>,
+    pub(crate) threat: fn(&NodeView) -> Option<ThreatFace>,
+    /// The nodes that make an entry committed.
+    pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> Support,
+    /// Why an entry is committed. The description has the places `{node}` and `{entry}`.
+    pub(crate) why_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
+    /// Why an entry of a log is not committed yet, with the same places.
+    pub(crate) why_uncommitted: fn(&View, LogIndex, Term, &mut Description),
+    /// Among a voter's own records, the one that gave it its role.
+    pub(crate) role_cause: for<'a> fn(Records<'_, 'a>, &NodeView) -> Option<&'a Record>,
+    /// How a node voted last.
+    pub why_vote: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, NodeId) -> Option<Answer>,
+    /// The heartbeat rounds of a node, if it leads.
+    pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<Rounds>,
+}
+
+/// Where a protocol's paper treats what every run has.
+pub(crate) struct Sections {
+    pub(crate) network: &'static str,
+    pub(crate) clients: &'static str,
+    pub(crate) retries: &'static str,
+    pub(crate) snapshots: &'static str,
+}
+
+impl Presentation {
+    /// Defaults that fit any protocol with an elected leader and a log.
+    pub(crate) const BASE: Self = Self {
+        title: "",
+        era: "term",
+        requests_go: "to the leader that the client believes in",
+        rotates: false,
+        change_waits: None,
+        leaderless: |_| None,
+        inner_era: |_| None,
+        role_words: face::role_words,
+        old_leader: "old leader",
+        campaigned: "asked for votes",
+        kinds: &[],
+        hard_state: "what it has promised",
+        durable: (Basis("", ""), &[]),
+        new_disk: &[],
+        sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
+        commit: Basis("", ""),
+        conflict: Basis("", ""),
+        decided: "Entry {index} is committed.",
+        board: None,
+        members_at: View::members_in_log,
+        refuses_log: |_, _| false,
+        subjects: |_| Vec::new(),
+        threat: |_| None,
+        support: |_, view, index, _| committed::known_to(view, index),
+        why_committed: |_, _, _, _, out| _ = out.says("Entry {entry} is committed."),
+        why_uncommitted: |_, _, _, out| _ = out.says("Entry {entry} is not committed yet."),
+        role_cause: |records, _| role::latest_change(records),
+        why_vote: |_, _, _| None,
+        rounds: |_, _, _, _| None,
+    };
+}
+
+impl View {
+    /// How to show the protocol that runs.
+    #[must_use]
+    pub fn presentation(&self) -> &'static Presentation {
+        self.runs().presentation()
+    }
+}
+
+macro_rules! dispatch {
+    ($($variant:ident $module:ident,)+) => {
+        impl ProtocolName {
+            /// How to show this protocol.
+            #[must_use]
+            pub fn presentation(self) -> &'static Presentation {
+                match self {
+                    $(Self::$variant => &protocols::$module::present::PRESENTATION,)+
+                }
+            }
+        }
+
+        /// The face of a message between nodes.
+        #[must_use]
+        pub fn peer(message: &AnyMessage) -> MessageFace {
+            match message {
+                $(AnyMessage::$variant(message) => protocols::$module::messages::face(message),)+
+            }
+        }
+    };
+}
+quorumscope_core::with_protocols!(dispatch);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{Run, Scenario};
+    use crate::trace::{narrate, why};
+
+    #[test]
+    fn no_text_of_any_protocol_has_an_open_place() {
+        for protocol in ProtocolName::ALL {
+            let toml = format!(
+                r#"name = "texts"
+                protocol = "{}"
+                nodes = 4
+                seed = 1
+                until = "6s"
+                [[client]]
+                id = "c1"
+                operations = 12
+                [[step]]
+                at = "500ms"
+                crash = "n1"
+                [[step]]
+                at = "4s"
+                restart = "n1""#,
+                protocol.name()
+            );
+            let mut run = Run::new(&Scenario::from_toml(&toml).expect("it is a scenario")).expect("it can run");
+            run.run_to_end();
+            let (records, view) = (run.take_records(), run.simulation().view());
+            let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
+            let sentences = records.iter().map(|record| why::explain(record, protocol, lookup).sentence);
+            let lines = records.iter().filter_map(|record| Some(narrate::line(record, lookup)?.text));
+            let why = |index: &LogIndex| committed::why_committed(records.iter().rev(), &view, NodeId(1), *index);
+            let commits = view.decided.keys().filter_map(why).map(|why| why.sentence);
+            for text in sentences.chain(lines).chain(commits) {
+                assert!(!text.is_empty() && !text.contains(['{', '}']), "{protocol:?}: {text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,410 @@
+//! What does a record mean?
+//!
+//! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, Fate, Record, Verdict};
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Ticket};
+
+use super::describe::{self, Basis, Description, with};
+use super::face;
+use super::present::Presentation;
+use super::why::{Lookup, MAX_LINKS};
+use crate::text::{Recorded, Value, answered, entries, list, of_term, text};
+
+pub(crate) const STORE_LOST: &str =
+    "A node that lost its store cannot know what it promised, so it promises nothing more.";
+pub(crate) const SNAPSHOT: &str =
+    "A snapshot holds the applied state and the client sessions, so it can replace the log up to its index.";
+pub(crate) const EARLY: Basis = Basis(
+    "An early answer promises that its leader does not forget the command; with another leader it may be lost.",
+    "",
+);
+const UNSYNCED: &str = "A crash loses every write that is not on disk, and every message that waits for such a write.";
+const UNRELIABLE: &str = "The network may lose, repeat and reorder messages; a sender retries until it gets an answer.";
+
+/// Describes a record of a run. `lookup` finds the records that it refers to.
+pub(super) fn describe(
+    record: &Record,
+    protocol: &Presentation,
+    lookup: Lookup<'_, '_>,
+    wants_text: bool,
+) -> Description {
+    let mut description = Description::new(record.node.unwrap_or_default(), wants_text);
+    let out = &mut description;
+    let (sections, (durable, durable_rules)) = (&protocol.sections, protocol.durable);
+    match &record.body {
+        Body::Noted(event) => {
+            describe::describe(event, out);
+            out
+        }
+        Body::Began(began) => with!(out, name = began.name, nodes = began.nodes)
+            .says("The run “{name}” began with {nodes}.")
+            .headline("{name}: {nodes}"),
+        Body::Started { new_disk: true, .. } => out
+            .says(
+                "{node} started with a new disk. It has forgotten what it promised, so it may not vote, and keeps \
+                 silent. Its vote does not come back: take {node} out of the members, and add another node in its \
+                 place.",
+            )
+            .headline("{node} started with a new disk, and may not vote")
+            .because(Basis(STORE_LOST, durable.1))
+            .by(protocol.new_disk),
+        Body::Started { incarnation, .. } => {
+            with!(out, count = incarnation.0)
+                .says("{node} started; this is start {count} from its store.")
+                .because(durable)
+                .by(durable_rules);
+            if incarnation.0 > 1 {
+                out.headline("{node} restarted from its store")
+            } else {
+                out.detail("{node} started")
+            }
+        }
+        Body::Delivered { message } => match name_message(*message, lookup, out) {
+            true => out.says("{message} from {from} reached {to}."),
+            false => out.says("A message reached {node}; the record of its sending is missing here."),
+        },
+        Body::DeadlineReached => out.says("{node}'s timer ran out."),
+        Body::Written { ticket } => {
+            with!(out, ticket = ticket.sequence).says("{node}'s disk has stored all writes up to number {ticket}.")
+        }
+        Body::Proposed { client, number } => {
+            with!(out, client, number = number.0).says("Request {number} of {client} reached {node}.")
+        }
+        Body::AppliedThrough { through, state } => with!(out, index = through)
+            .says("{node} applied its log up to index {index} to its state machine.")
+            .shows("state", state),
+        // These are frequent, costly to format, and have no line.
+        Body::Sent { .. } | Body::WriteBegan(_) | Body::Answered { .. } if !wants_text => out,
+        Body::Sent { to, message, after } => sent(*to, message, *after, out),
+        Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), ticket = write.ticket.sequence)
+            .says("{node} began to write {parts} (write {ticket}).")
+            .cites(durable.1),
+        Body::Answered { client, number, outcome } => {
+            with!(out, client, number = number.0, outcome = answered(&face::outcome(outcome).words))
+                .says("{node} answered request {number} of {client}: {outcome}.")
+        }
+        Body::Status(status) => {
+            let (role, term) = (face::role_words(status.role), status.term.within_instance());
+            with!(out, role, era = protocol.era, term, commit = status.commit)
+                .says("{node} is a {role} in {era} {term}, commit index {commit}.")
+        }
+        Body::Broke { fact } => with!(out, fact)
+            .says("{node} stopped by itself, because this does not hold: {fact}.")
+            .headline("{node} stopped: {fact}"),
+        Body::NodeState(_) => out.says("{node} reported its whole state."),
+        Body::Departed { message, duplicate, .. } => {
+            name_message(*message, lookup, out);
+            out.says(match duplicate {
+                true => "A second copy of {message} from {from} to {to} is on its way.",
+                false => "{message} from {from} to {to} is on its way.",
+            })
+        }
+        Body::Dropped { message, reason } => {
+            // A crash or a cut has its own headline; a line for each lost message would drown the list.
+            if name_message(*message, lookup, out) && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown) {
+                out.detail("{message} from {from} to {to} lost");
+            }
+            out.says("{message} from {from} to {to} was lost: {reason}.").because(Basis(UNRELIABLE, sections.network));
+            match reason {
+                DropReason::Loss => out.reason("the network dropped it at random"),
+                DropReason::Cut => out.reason("the link from {from} to {to} is cut"),
+                DropReason::ReceiverDown => out.reason("{to} is down"),
+                DropReason::SenderCrashed => out
+                    .reason("{from} crashed before the write that it waited for was on disk")
+                    .because(Basis(UNSYNCED, durable.1)),
+                DropReason::Hand => out.reason("it was dropped by hand"),
+            }
+        }
+        Body::Held { message } => {
+            if name_message(*message, lookup, out) {
+                out.detail("{message} from {from} to {to} held");
+            }
+            out.says("{message} from {from} to {to} was stopped by hand.")
+        }
+        Body::Asked { client, number, to, operation, attempt } => {
+            with!(out, client, number = number.0, to, operation, attempt)
+                .because(Basis("A retry has the same number, so that it is applied once.", sections.retries));
+            match attempt {
+                0 | 1 => {
+                    out.says("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
+                }
+                _ => out
+                    .says("{client} asked again, now {to}, to {operation} (request {number}, try {attempt}).")
+                    .detail("{client} tries again at {to}: {operation}"),
+            }
+        }
+        Body::Told { client, number, verdict, result } => {
+            let result = told(*verdict, result, operation_of(record, lookup));
+            with!(out, client, number = number.0, result).cites(sections.clients);
+            match verdict {
+                Verdict::Ok => out
+                    .says("{client} was told that request {number} {result}.")
+                    .detail("{client}: request {number} {result}"),
+                Verdict::Failed => out
+                    .says("{client} was told that request {number} failed{result}.")
+                    .detail("{client}: request {number} failed{result}"),
+                Verdict::Unknown => out
+                    .says("{client} cannot know what became of request {number}{result}.")
+                    .detail("{client}: request {number} unknown{result}"),
+                Verdict::Early => out
+                    .says("{client} was told that one node has request {number}{result}.")
+                    .detail("{client}: request {number} is at one node{result}"),
+            }
+        }
+        Body::Heard { client, number, by, result, equal, needed } => {
+            let result = told(Verdict::Ok, result, None);
+            with!(out, client, number = number.0, by, result, equal, needed).cites(sections.clients);
+            match equal < needed {
+                true => out
+                    .says(
+                        "{by} sent {client} a signed reply: request {number} {result}. That makes {equal} of the \
+                         {needed} matching replies needed, so all of them may still be lies.",
+                    )
+                    .detail(
+                        "{client}: {by} says that request {number} {result}; told, not proven ({equal} of {needed} \
+                         equal replies)",
+                    ),
+                false => out.says(
+                    "{by} sent {client} a signed reply: request {number} {result}. {equal} replies match, and \
+                     {needed} are enough: one of them is honest.",
+                ),
+            }
+        }
+        Body::Crashed { survived } => {
+            if let Some(ticket) = survived {
+                out.shows("last write that survived", &ticket.sequence);
+            }
+            out.says("{node} crashed. What was on its disk survives.")
+                .headline("{node} crashed")
+                .because(Basis(UNSYNCED, durable.1))
+        }
+        Body::Paused => out.says("{node} was paused.").headline("{node} paused"),
+        Body::Resumed => out.says("{node} goes on.").headline("{node} goes on"),
+        Body::LinksCut { cut } => with!(out, links = links_cut(cut, &all_nodes(record, lookup)))
+            .says("{links}.")
+            .headline("{links}")
+            .because(Basis(UNRELIABLE, sections.network)),
+        Body::ClockChanged { rate_ppm, .. } => with!(out, rate = rate_ppm)
+            .says("The clock of {node} was set; from here on it runs at {rate} parts per million of global time.")
+            .detail("the clock of {node} was set"),
+        Body::ConditionChanged { text } => with!(out, text).says("{text}").headline("{text}"),
+        Body::Lies { tricks, against } => {
+            let against: Vec<String> = against.iter().map(Value::text).collect();
+            with!(out, tricks = tricks.join(", "), against = against.join(", "))
+                .says("{node} lies from now on: {tricks}. It targets {against}.")
+                .headline("{node} lies from now on: {tricks}")
+        }
+        Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
+            .says(protocol.decided)
+            .headline("entry {index} is committed")
+            .because(protocol.commit),
+        Body::Violated { property, detail } => with!(out, property, detail)
+            .says("{property} does not hold: {detail}.")
+            .headline("broken: {property}, {detail}"),
+        Body::Gap { missing: Some(count) } => {
+            with!(out, count).says("{count} records are missing here.").headline("records are missing")
+        }
+        Body::Gap { missing: None } => {
+            out.says("An unknown number of records is missing here.").headline("records are missing")
+        }
+        Body::Ended => out.says("The run ended.").headline("end of the run"),
+        Body::SnapshotTaken { index, bytes } => with!(out, index, bytes)
+            .says("{node}'s snapshot through index {index} is made: {bytes} bytes.")
+            .because(Basis(SNAPSHOT, sections.snapshots)),
+        Body::SnapshotAsked => out.says("{node} was asked for a snapshot."),
+        Body::EarlyJudged { client, number, index, term, fate } => {
+            with!(out, client, number = number.0, index, term = term.within_instance()).because(EARLY);
+            match fate {
+                Fate::Open => out.says("Request {number} of {client} is not yet safe."),
+                Fate::Safe => out
+                    .says(
+                        "Request {number} of {client}, answered early as entry {index} of term {term}, is committed: \
+                         it is safe now.",
+                    )
+                    .detail("request {number} of {client}, answered early, is safe now"),
+                Fate::Lost => out
+                    .says(
+                        "Request {number} of {client} was answered early as entry {index} of term {term}, and it is \
+                         lost: another entry is committed at that index.",
+                    )
+                    .headline("request {number} of {client}, answered early, is lost"),
+            }
+        }
+    };
+    description
+}
+
+/// Fills `{message}`, `{from}` and `{to}` from the record that sent a message. Returns false if that record is missing.
+fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> bool {
+    if !out.wants_text {
+        return true;
+    }
+    match lookup(id).map(|record| (record.node, &record.body)) {
+        Some((from, Body::Sent { to, message, .. })) => with!(out, message = face::peer(message).name, from, to),
+        Some((_, Body::Asked { client, to, operation, .. })) => {
+            with!(out, message = text!("“{operation}”", operation), from = client, to)
+        }
+        Some((from, Body::Answered { client, outcome, .. })) => {
+            let message = text!("“{outcome}”", outcome = answered(&face::outcome(outcome).words));
+            with!(out, message, from, to = client)
+        }
+        _ => {
+            with!(out, message = text!("Message {id}", id = id.to_string()), from = "?", to = "?");
+            return false;
+        }
+    };
+    true
+}
+
+fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<Ticket>, out: &'a mut Description) -> &'a mut Description {
+    let (from, face) = (out.node, face::peer(message));
+    with!(out, from, to, name = face.name);
+    for (name, value) in &face.fields {
+        out.with(&[(name, value)]).shows(name, value);
+    }
+    out.clause("said", &face.says);
+    match after {
+        Some(ticket) => {
+            out.says("{said}, as soon as its disk has stored that.").shows("waits for write", &ticket.sequence)
+        }
+        None => out.says("{said}."),
+    }
+}
+
+/// What a write holds.
+fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
+    let compact = write.compact.filter(|compact| compact.index > LogIndex::ZERO);
+    let parts = [
+        write.hard.as_ref().map(|_| protocol.hard_state.into()),
+        write.snapshot.as_ref().map(|snapshot| text!("a snapshot through index {index}", index = snapshot.meta.index)),
+        compact.map(|compact| text!("a compaction up to index {index}", index = compact.index)),
+        write.truncate.map(|index| text!("a truncation from index {index}", index)),
+        write.append.first().zip(write.append.last()).map(|(first, last)| entries(first.index, last.index)),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    if parts.is_empty() { "nothing new".into() } else { parts.join(", ") }
+}
+
+/// Completes "request 2 …" with its result. `operation` is spelled as in scenario files, and names the key.
+fn told(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
+    let mut operation = operation.unwrap_or_default().split(' ');
+    let (verb, key) = (operation.next().unwrap_or_default(), operation.next().unwrap_or_default());
+    let template = match (Recorded::parse(result), verb) {
+        (Recorded::Done, _) if verdict != Verdict::Ok => "",
+        _ if verdict != Verdict::Ok => ": {result}",
+        (Recorded::Done, _) => "succeeded",
+        (Recorded::Nothing, "set") => "succeeded; {key} had no earlier value",
+        (Recorded::Nothing, "get" | "delete") => "succeeded; {key} had no value",
+        (Recorded::Nothing, _) => "succeeded; there was no value",
+        (Recorded::Refused(reason), _) => return text!("was refused: {reason}", reason),
+        (Recorded::Value(_), "set" | "delete") => "succeeded; {key} was {result} before",
+        (Recorded::Value(_), "get") => "succeeded: {key} is {result}",
+        (Recorded::Value(_), _) => "succeeded, with the answer {result}",
+    };
+    text!(template, result, key)
+}
+
+/// The operation that `record` ends, if its causes lead back to the request.
+fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a str> {
+    let Body::Told { client: of, number: end, .. } = &record.body else { return None };
+    let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
+    causes.take(MAX_LINKS).find_map(|record| match &record.body {
+        Body::Asked { client, number, operation, .. } if (client, number) == (of, end) => Some(operation.as_str()),
+        _ => None,
+    })
+}
+
+/// The nodes that the run began with: its first record names them.
+fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
+    match lookup(RecordId { sequence: 1, ..record.id }).map(|first| &first.body) {
+        Some(Body::Began(began)) => began.nodes.clone(),
+        Some(_) | None => Vec::new(),
+    }
+}
+
+/// What is cut, in a cluster of these nodes: the sides of a split by name, anything else link by link.
+fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
+    /// So many links are spelled out.
+    const LISTED: usize = 6;
+    if cut.is_empty() {
+        return "Network healed".into();
+    }
+    if let Some(sides) = sides(cut) {
+        let all = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
+        let sides = sides.iter().map(|side| list(side)).collect::<Vec<_>>().join(" / ");
+        return text!(if all { "Network split: {sides}" } else { "Cut both ways: {sides}" }, sides);
+    }
+    let mut listed: Vec<String> = cut.iter().take(LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
+    if cut.len() > LISTED {
+        listed.push(format!("+{}", cut.len() - LISTED));
+    }
+    let template = if cut.len() == 1 { "Link cut: {links}" } else { "{count} links cut: {links}" };
+    text!(template, count = cut.len(), links = listed.join(", "))
+}
+
+/// The groups of nodes between which nothing passes, where that is all that is cut between nodes; the smaller first.
+fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
+    let between = |link: &(Endpoint, Endpoint)| match *link {
+        (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
+        _ => None,
+    };
+    let cut: BTreeSet<(NodeId, NodeId)> = cut.iter().filter_map(between).collect();
+    let mut sides: Vec<Vec<NodeId>> = Vec::new();
+    for node in cut.iter().map(|(from, _)| *from).collect::<BTreeSet<_>>() {
+        let hears = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
+        match sides.iter_mut().find(|side| side.iter().all(hears)) {
+            Some(side) => side.push(node),
+            None => sides.push(vec![node]),
+        }
+    }
+    let all: usize = sides.iter().map(Vec::len).sum();
+    let apart: usize = sides.iter().map(|side| side.len() * (all - side.len())).sum();
+    sides.sort_by_key(Vec::len);
+    (sides.len() > 1 && apart == cut.len()).then_some(sides)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_answered_reads_as_a_sentence() {
+        let of = |result| told(Verdict::Ok, result, None);
+        assert_eq!(["", "done"].map(of), ["succeeded"; 2]);
+        assert_eq!(of("nothing"), "succeeded; there was no value");
+        assert_eq!((answered("nothing"), answered("1")), ("no value", "1"));
+        assert_eq!(of("open v1"), "succeeded, with the answer open v1");
+        assert_eq!(of("refused: the version now is 2"), "was refused: the version now is 2");
+        let of_x = |result, operation| told(Verdict::Ok, result, Some(operation));
+        assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
+        assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");
+        assert_eq!(
+            (of_x("2", "get x"), of_x("nothing", "get x")),
+            ("succeeded: x is 2".into(), "succeeded; x had no value".into())
+        );
+        let other = |verdict, result| told(verdict, result, Some("set x = 1"));
+        assert_eq!(
+            (other(Verdict::Failed, ""), other(Verdict::Unknown, "gave up")),
+            (String::new(), ": gave up".into())
+        );
+    }
+
+    #[test]
+    fn a_split_names_its_sides_and_other_cuts_their_links() {
+        let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
+        let link = |from, to| (Endpoint::Node(NodeId(from)), Endpoint::Node(NodeId(to)));
+        let between = |one: &[u32], other: &[u32]| -> Vec<_> {
+            one.iter().flat_map(|a| other.iter().flat_map(|b| [link(*a, *b), link(*b, *a)])).collect()
+        };
+        let split = between(&[4, 5], &[1, 2, 3]);
+        assert_eq!(links_cut(&split, &nodes), "Network split: n4, n5 / n1, n2, n3");
+        assert_eq!(links_cut(&between(&[1], &[2]), &nodes), "Cut both ways: n1 / n2");
+        assert_eq!(links_cut(&[link(1, 2)], &nodes), "Link cut: n1→n2");
+        assert_eq!(links_cut(&split[1..], &nodes), "11 links cut: n1→n4, n4→n2, n2→n4, n4→n3, n3→n4, n5→n1, +5");
+        assert_eq!(links_cut(&[], &nodes), "Network healed");
+    }
+}
