@@ -159,7 +159,7 @@ pub enum Input<M> {
     },
     /// An operator asks for other members. Raft answers by [`Effect::AnswerOperator`]; where nodes may lie it does nothing,
     /// and voters change by requests that are ordered ([`epoch`](crate::replica::epoch)).
-    Reconfigure(MembershipChange),
+    Reconfigure(Box<MembershipChange>),
     /// The snapshot that [`Effect::Snapshot`] asked for is made.
     SnapshotTaken {
         /// The last entry applied to the state that it holds.

@@ -308,14 +308,14 @@ impl Node {
                 let (client, number) = (ClientId(bytes.number()), RequestNumber(bytes.number()));
                 Input::Read(vec![ReadRequest { client, number, how, query: bytes.bytes().into() }])
             }
-            7 => Input::Reconfigure(MembershipChange {
+            7 => Input::Reconfigure(Box::new(MembershipChange {
                 add: bytes.nodes(),
                 promote: bytes.nodes(),
                 remove: bytes.nodes(),
                 observe: bytes.nodes(),
                 edge: bytes.edges(),
                 demote: bytes.nodes(),
-            }),
+            })),
             8 => Input::TransferLeadership { to: bytes.node() },
             9 => Input::TakeSnapshot,
             10 => {

@@ -51,6 +51,12 @@ impl<T: Value + ?Sized> Value for &T {
     }
 }
 
+impl<T: Value> Value for Box<T> {
+    fn text(&self) -> String {
+        T::text(self)
+    }
+}
+
 impl<T: Value> Value for Option<T> {
     fn text(&self) -> String {
         self.as_ref().map_or_else(|| "none".into(), T::text)

@@ -199,7 +199,7 @@ impl<P: Recordable> Executor<P> {
     /// Somebody asked the node for other members. `None` where it gives no answer: it is broken, or has lost its store.
     pub(crate) fn on_change_asked(&mut self, change: MembershipChange) -> Option<OperatorAnswer> {
         let text = format!("{} is asked to change the members", self.node);
-        self.answer_operator(text, Input::Reconfigure(change))
+        self.answer_operator(text, Input::Reconfigure(Box::new(change)))
     }
 
     fn answer_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorAnswer> {

@@ -52,7 +52,8 @@ impl Led {
         led.settle();
         if observers > 0 {
             let observe = (VOTERS + 1..=VOTERS + observers).map(NodeId).collect();
-            led.inputs.push_back(Input::Reconfigure(MembershipChange { observe, ..MembershipChange::default() }));
+            led.inputs
+                .push_back(Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
             led.settle();
         }
         ensure!(led.raft.role() == Role::Leader, "the node leads");

@@ -12,7 +12,6 @@
 //! that waits for the disk may rightly leave after the node has moved on. What a
 //! crash drops before it is durable was never counted.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use litemap::LiteMap;
@@ -41,7 +40,7 @@ pub(super) struct Decided {
 #[derive(Clone, Debug, Default)]
 struct Member {
     /// Entries taken into the log in their own term and not durable yet.
-    taken: BTreeSet<(LogIndex, Term)>,
+    taken: Vec<(LogIndex, Term)>,
     /// Terms of the durable log; what a snapshot has taken the place of stays as it was, or as it was committed.
     held: Arc<Vec<Term>>,
     /// Terms of the log in memory. What was cut from it before it was committed elsewhere may leave the disk later.
@@ -58,7 +57,7 @@ pub(super) struct Oracle {
     first: Majority,
     members: LiteMap<NodeId, Member>,
     /// Who has held an entry in the way that counts; entries that are decided are left out.
-    attested: LiteMap<(LogIndex, Term), BTreeSet<NodeId>>,
+    attested: LiteMap<(LogIndex, Term), Vec<NodeId>>,
     decided: Arc<Vec<Decided>>,
     /// Decided and not yet told.
     fresh: Vec<(LogIndex, Term)>,
@@ -143,7 +142,7 @@ impl Oracle {
         if self.quorums.get(&term).unwrap_or(&self.first) == &quorum {
             return Vec::new();
         }
-        let enough = |(index, of): &(LogIndex, Term), by: &BTreeSet<NodeId>| {
+        let enough = |(index, of): &(LogIndex, Term), by: &[NodeId]| {
             *of == term && log.term_at(*index) == Some(term) && quorum.is_quorum(|voter| by.contains(&voter))
         };
         let last = self.attested.iter().rev().find(|(key, by)| enough(key, by)).map(|((index, _), _)| *index);
@@ -170,7 +169,9 @@ impl Oracle {
         let mut counted = Entries::new();
         for entry in image.log.iter().skip(start - base) {
             held.push(entry.term);
-            if member.taken.remove(&(entry.index, entry.term)) {
+            let waiting = member.taken.len();
+            member.taken.retain(|taken| *taken != (entry.index, entry.term));
+            if member.taken.len() < waiting {
                 counted.push(Arc::clone(entry));
             }
         }
@@ -213,7 +214,9 @@ impl Oracle {
             return None;
         }
         let by = self.attested.entry((entry.index, entry.term)).or_default();
-        by.insert(node);
+        if !by.contains(&node) {
+            by.push(node);
+        }
         if !self.quorums.get(&entry.term).unwrap_or(&self.first).is_quorum(|voter| by.contains(&voter)) {
             return None;
         }

@@ -118,8 +118,10 @@ pub(crate) struct Links<M> {
     zones: Vec<(NodeId, u32)>,
     /// Cut links, each in one direction.
     pub(crate) cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// One bit for each cut link, so that most messages need no search. Links may share a bit.
+    cut_filter: u64,
     rng: Rng,
-    slots: Vec<Option<Flight<M>>>,
+    slots: Vec<Option<Box<Flight<M>>>>,
     free: Vec<u32>,
     numbers: u64,
 }
@@ -137,12 +139,26 @@ pub(crate) enum Fate {
 impl<M: Clone> Links<M> {
     /// A network without messages.
     pub(crate) fn new(conditions: Network, zones: Vec<(NodeId, u32)>, rng: Rng) -> Self {
-        Self { conditions, zones, cut: BTreeSet::new(), rng, slots: Vec::new(), free: Vec::new(), numbers: 0 }
+        Self {
+            conditions,
+            zones,
+            cut: BTreeSet::new(),
+            cut_filter: 0,
+            rng,
+            slots: Vec::new(),
+            free: Vec::new(),
+            numbers: 0,
+        }
     }
 
     /// Whether the link is cut.
     pub(crate) fn is_cut(&self, from: Endpoint, to: Endpoint) -> bool {
-        !self.cut.is_empty() && self.cut.contains(&(from, to))
+        self.cut_filter & link_bit(from, to) != 0 && self.cut.contains(&(from, to))
+    }
+
+    /// Puts the changes of `cut` into effect.
+    pub(crate) fn apply_cuts(&mut self) {
+        self.cut_filter = self.cut.iter().fold(0, |filter, (from, to)| filter | link_bit(*from, *to));
     }
 
     /// Decides about a message.
@@ -201,7 +217,7 @@ impl<M: Clone> Links<M> {
     }
 
     /// Puts a message into a reserved slot.
-    pub(crate) fn put(&mut self, slot: u32, flight: Flight<M>) {
+    pub(crate) fn put(&mut self, slot: u32, flight: Box<Flight<M>>) {
         if let Some(place) = self.slots.get_mut(slot as usize) {
             *place = Some(flight);
         }
@@ -209,16 +225,16 @@ impl<M: Clone> Links<M> {
 
     /// The message in a slot.
     pub(crate) fn get(&self, slot: u32) -> Option<&Flight<M>> {
-        self.slots.get(slot as usize)?.as_ref()
+        self.slots.get(slot as usize)?.as_deref()
     }
 
     /// The message in a slot, to change it.
     pub(crate) fn get_mut(&mut self, slot: u32) -> Option<&mut Flight<M>> {
-        self.slots.get_mut(slot as usize)?.as_mut()
+        self.slots.get_mut(slot as usize)?.as_deref_mut()
     }
 
     /// Takes the message out of a slot.
-    pub(crate) fn take(&mut self, slot: u32) -> Option<Flight<M>> {
+    pub(crate) fn take(&mut self, slot: u32) -> Option<Box<Flight<M>>> {
         let place = self.slots.get_mut(slot as usize)?;
         if place.is_some() {
             self.free.push(slot);
@@ -233,7 +249,7 @@ impl<M: Clone> Links<M> {
 
     /// All messages on their way.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &Flight<M>)> {
-        (0u32..).zip(&self.slots).filter_map(|(slot, flight)| Some((slot, flight.as_ref()?)))
+        (0u32..).zip(&self.slots).filter_map(|(slot, flight)| Some((slot, flight.as_deref()?)))
     }
 
     /// The copy of a message that "the message" means at `now`, by [`choose_copy`].
@@ -275,4 +291,9 @@ pub(crate) fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Tim
         })
         .min_by_key(|(key, _)| *key)
         .map(|(_, name)| name)
+}
+
+fn link_bit(from: Endpoint, to: Endpoint) -> u64 {
+    let column = |end| if let Endpoint::Node(node) = end { node.0 % 8 } else { 0 };
+    1 << (column(from) * 8 + column(to))
 }

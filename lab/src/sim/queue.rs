@@ -66,13 +66,6 @@ pub(crate) struct Due {
     pub(crate) event: Event,
 }
 
-impl Due {
-    /// Time and stamp as one number.
-    fn place(&self) -> u128 {
-        (u128::from(self.at.0) << 64) | u128::from(self.stamp)
-    }
-}
-
 /// The events to come, the next one last. There are few, and most new ones are due soon, so that an insertion moves few
 /// of them: that is faster than a heap.
 #[derive(Clone, Debug, Default)]
@@ -86,8 +79,15 @@ impl Queue {
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
         self.stamps += 1;
         let due = Due { at, stamp: self.stamps, event };
-        let later = self.events.iter().rposition(|other| other.place() > due.place());
-        self.events.insert(later.map_or(0, |last| last + 1), due);
+        let mut place = self.events.len();
+        self.events.push(due);
+        // The new stamp is the highest, so the event comes after all others of its instant.
+        let events = self.events.as_mut_slice();
+        while place > 0 && events[place - 1].at <= at {
+            events[place] = events[place - 1];
+            place -= 1;
+        }
+        events[place] = due;
         self.stamps
     }
 

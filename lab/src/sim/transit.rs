@@ -75,19 +75,23 @@ impl<P: Subject> World<P> {
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
             Fate::Arrives(span, second) => {
                 let arrives = self.now + late + span;
-                let flight = Flight {
-                    id,
-                    number,
-                    copy: 0,
-                    from,
-                    to,
-                    parcel,
-                    departed: self.now,
-                    arrives,
-                    held: false,
-                    doubled: second.is_some(),
-                    stamp: 0,
-                };
+                // Allocating first lets the compiler build the flight in place.
+                let flight = Box::write(
+                    Box::new_uninit(),
+                    Flight {
+                        id,
+                        number,
+                        copy: 0,
+                        from,
+                        to,
+                        parcel,
+                        departed: self.now,
+                        arrives,
+                        held: false,
+                        doubled: second.is_some(),
+                        stamp: 0,
+                    },
+                );
                 let slot = self.launch(flight, cause);
                 if let Some(span) = second
                     && let Some(flight) = self.links.get(slot).cloned()
@@ -106,11 +110,11 @@ impl<P: Subject> World<P> {
         self.pass((original.id, copy), (original.from, original.to), &original.parcel, false);
         let arrives = self.now + span;
         let flight = Flight { copy, departed: self.now, arrives, held: false, doubled: true, ..original.clone() };
-        self.launch(flight, cause);
+        self.launch(Box::new(flight), cause);
     }
 
     /// Returns the slot in which the network keeps it.
-    fn launch(&mut self, mut flight: Flight<P::Message>, cause: RecordId) -> u32 {
+    fn launch(&mut self, mut flight: Box<Flight<P::Message>>, cause: RecordId) -> u32 {
         let (message, arrives, duplicate) = (flight.id, Some(flight.arrives), flight.copy > 0);
         let slot = self.links.reserve();
         flight.stamp = self.queue.push(flight.arrives, Event::Arrive { slot });
@@ -146,7 +150,8 @@ impl<P: Subject> World<P> {
     }
 
     /// Hands a message to its receiver, by itself or by hand.
-    pub(crate) fn deliver(&mut self, flight: Flight<P::Message>, by_hand: Option<RecordId>) {
+    #[allow(clippy::boxed_local, reason = "a flight is large, and unboxing would copy it")]
+    pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, by_hand: Option<RecordId>) {
         (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.chain);
         let cause = by_hand.unwrap_or(flight.id);
         if by_hand.is_none() && self.links.is_cut(flight.from, flight.to) {

@@ -179,7 +179,7 @@ pub enum Event {
         /// Where it stands in the log.
         index: LogIndex,
         /// Who belongs to the cluster.
-        members: Membership,
+        members: Box<Membership>,
     },
     /// A change of members was refused before anything was appended.
     ChangeRefused {
@@ -424,7 +424,7 @@ pub enum Event {
         /// Where it stands.
         index: LogIndex,
         /// The members from there on.
-        members: Membership,
+        members: Box<Membership>,
     },
     /// What became of a change of members that this node had accepted as the leader.
     ChangeOver {

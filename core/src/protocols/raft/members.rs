@@ -152,7 +152,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.votes = self.may_campaign();
         self.unsettled = true;
         self.adjust_progress();
-        out.note(|| Event::MembershipActs { index, members });
+        out.note(|| Event::MembershipActs { index, members: Box::new(members) });
     }
 
     fn adjust_progress(&mut self) {

@@ -24,7 +24,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn accept_change(&mut self, out: &mut Effects) {
         let ((index, members), term) = (self.members.current(), self.hard.current_term);
         let index = *index;
-        out.note(|| Event::ChangeAccepted { index, members: members.clone() });
+        out.note(|| Event::ChangeAccepted { index, members: Box::new(members.clone()) });
         self.accepted.change = Some((index, term));
         out.answer_operator(OperatorAnswer::ChangeAccepted { index, term });
     }

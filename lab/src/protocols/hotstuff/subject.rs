@@ -1,14 +1,14 @@
 //! How does the simulator run and observe HotStuff?
 
 use quorumscope_core::log::Log;
-use quorumscope_core::protocols::hotstuff::{HotStuff, Message};
+use quorumscope_core::protocols::hotstuff::{Event, HotStuff, Message};
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::Term;
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
-use crate::sim::{Asks, Replica};
+use crate::sim::{Asks, Coverage, Replica};
 
 /// A simulated node.
 pub(crate) type Node = Epochs<HotStuff<Switches>>;
@@ -27,5 +27,23 @@ impl Replica for HotStuff<Switches> {
 
     fn is_chunk(message: &Message) -> bool {
         matches!(message, Message::Chunk(_))
+    }
+}
+
+/// Counts what an event exercises.
+pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+    let is = |yes: bool| u64::from(yes);
+    coverage.certificates += is(matches!(event, Event::CertificateFormed { .. }));
+    coverage.late_votes += is(matches!(event, Event::VoteCounted { in_timeout: true, .. }));
+    coverage.views_given_up += is(matches!(event, Event::TimedOut { .. }));
+    coverage.timeout_certificates += is(matches!(event, Event::TimeoutCertificateFormed { .. }));
+    coverage.commits_held += is(matches!(event, Event::CommitHeld { .. }));
+    coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));
+    if let Event::Proposed { requests, .. } = event {
+        coverage.proposals += 1;
+        coverage.shared_batches += is(*requests > 1);
+    }
+    if let Event::Fetched { blocks, .. } = event {
+        coverage.blocks_fetched += blocks;
     }
 }

@@ -1,14 +1,14 @@
 //! How does the simulator run and observe PBFT?
 
 use quorumscope_core::log::Log;
-use quorumscope_core::protocols::pbft::{Message, Pbft};
+use quorumscope_core::protocols::pbft::{Event, Message, Pbft};
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::Term;
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
-use crate::sim::{Asks, Replica};
+use crate::sim::{Asks, Coverage, Replica};
 
 /// A simulated node.
 pub(crate) type Node = Epochs<Pbft<Switches>>;
@@ -27,5 +27,21 @@ impl Replica for Pbft<Switches> {
 
     fn is_chunk(message: &Message) -> bool {
         matches!(message, Message::Chunk(_))
+    }
+}
+
+/// Counts what an event exercises.
+pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+    let is = |yes: bool| u64::from(yes);
+    coverage.view_changes += is(matches!(event, Event::ViewChangeBegan { .. }));
+    coverage.new_views += is(matches!(event, Event::NewViewMade { .. }));
+    coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));
+    coverage.caught_up += is(matches!(event, Event::CaughtUp { .. }));
+    if let Event::Proposed { requests, .. } = event {
+        coverage.proposals += 1;
+        coverage.shared_batches += is(*requests > 1);
+    }
+    if let Event::NewViewMade { after, through, .. } = event {
+        coverage.reordered_again += through.0.saturating_sub(after.0);
     }
 }

@@ -76,7 +76,7 @@ fn one_of_each() -> Vec<Event> {
         Event::TransferAborted { to: NodeId(1) },
         Event::TransferOver { to: NodeId(1), leader: NodeId(1) },
         Event::TransferOver { to: NodeId(1), leader: NodeId(2) },
-        Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]) },
+        Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]).into() },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Committed },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::RolledBack },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Unknown },
@@ -174,9 +174,9 @@ fn one_of_each() -> Vec<Event> {
         Event::SnapshotPartsDropped { leader, index: base, received: 40, by: None },
         Event::SnapshotAccepted { leader, last: (index, Term(2)), bytes: 80, superseded: base },
         Event::SnapshotRestored { index },
-        Event::MembershipActs { index, members: observed(NodeId(3)) },
-        Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)) },
-        Event::MembershipActs { index, members: observed(NODE) },
+        Event::MembershipActs { index, members: observed(NodeId(3)).into() },
+        Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
+        Event::MembershipActs { index, members: observed(NODE).into() },
         Event::ChangeRefused { reason: ChangeRefusal::Nonsense(Nonsense::IsObserver(NODE)) },
     ]);
     events
@@ -252,7 +252,8 @@ fn a_held_commit_names_both_terms_and_figure_8() {
 
 #[test]
 fn an_observer_is_told_that_it_proves_nothing_and_everybody_else_why_halves_agree() {
-    let why = |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer) });
+    let why =
+        |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer).into() });
     let own = why(NODE);
     assert_eq!(
         own.sentence,

@@ -93,7 +93,7 @@ impl<P: Subject> World<P> {
         let asked = self.say(Some(index), text::change_of_members(node, change));
         match epoch {
             Some(epoch) => self.change_voters(index, asked, epoch, change.clone()),
-            None => self.step_node(index, asked, Input::Reconfigure(change.clone())),
+            None => self.step_node(index, asked, Input::Reconfigure(Box::new(change.clone()))),
         }
         Ok(())
     }
@@ -123,7 +123,11 @@ impl<P: Subject> World<P> {
         let asked = self.say(Some(index), said);
         let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();
         let edge = edges.iter().map(|edge| Edge::new(*edge, ranges.iter().copied())).collect();
-        self.step_node(index, asked, Input::Reconfigure(MembershipChange { edge, ..MembershipChange::default() }));
+        self.step_node(
+            index,
+            asked,
+            Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })),
+        );
         Ok(())
     }
 

@@ -65,6 +65,7 @@ impl<P: Subject> World<P> {
     }
 
     pub(super) fn record_cuts(&mut self) {
+        self.links.apply_cuts();
         let cut = &self.links.cut;
         let stamp = Stamp { at: self.now, cause: None, node: None };
         self.recorder.emit(stamp, || Body::LinksCut { cut: cut.iter().copied().collect() });

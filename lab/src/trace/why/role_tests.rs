@@ -77,7 +77,7 @@ fn a_pause_answers_until_it_is_over() {
 }
 
 fn acts(index: u64, members: &Membership) -> Body {
-    Body::Noted(Event::Raft(raft::Event::MembershipActs { index: LogIndex(index), members: members.clone() }))
+    Body::Noted(Event::Raft(raft::Event::MembershipActs { index: LogIndex(index), members: members.clone().into() }))
 }
 
 /// A view in which this configuration acts at the first node, which leads.

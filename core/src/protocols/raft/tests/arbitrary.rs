@@ -142,7 +142,7 @@ fn no_sequence_of_messages_panics_or_leaves_a_gap() {
         for _ in 0..300 {
             match rng.below(12) {
                 0 if rng.below(4) == 0 => cluster.step(n(1), Input::TakeSnapshot),
-                0 if rng.below(4) == 0 => cluster.step(n(1), Input::Reconfigure(change(&mut rng))),
+                0 if rng.below(4) == 0 => cluster.step(n(1), Input::Reconfigure(Box::new(change(&mut rng)))),
                 0 if cluster.node(1).raft.next_deadline().is_some() => cluster.time_out(1),
                 0 => {}
                 1 => drop(cluster.propose(1)),

@@ -378,19 +378,19 @@ impl Cluster {
         let list = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect();
         let change =
             MembershipChange { add: list(add), promote: list(promote), remove: list(remove), ..Default::default() };
-        self.step(n(node), Input::Reconfigure(change));
+        self.step(n(node), Input::Reconfigure(Box::new(change)));
     }
 
     /// Asks a node for observers; nothing is delivered yet.
     pub(super) fn observe(&mut self, node: u32, observe: &[u32]) {
         let observe = observe.iter().copied().map(NodeId).collect();
-        self.step(n(node), Input::Reconfigure(MembershipChange { observe, ..MembershipChange::default() }));
+        self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
     }
 
     /// Asks a node for an edge that holds this range; nothing is delivered yet.
     pub(super) fn subscribe(&mut self, node: u32, edge: u32, range: u64) {
         let edge = vec![Edge::new(n(edge), [range])];
-        self.step(n(node), Input::Reconfigure(MembershipChange { edge, ..MembershipChange::default() }));
+        self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })));
     }
 
     /// Proposes a command that touches this range.

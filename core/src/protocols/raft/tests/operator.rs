@@ -17,7 +17,7 @@ fn led() -> Cluster {
 
 fn demote(cluster: &mut Cluster, node: u32) {
     let demote = vec![n(node)];
-    cluster.step(n(1), Input::Reconfigure(MembershipChange { demote, ..MembershipChange::default() }));
+    cluster.step(n(1), Input::Reconfigure(Box::new(MembershipChange { demote, ..MembershipChange::default() })));
 }
 
 fn accepted(index: u64) -> OperatorAnswer {

@@ -71,7 +71,10 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
         }
         if inputs.is_empty() && !reconfigured {
             reconfigured = true;
-            inputs.push_back(Input::Reconfigure(MembershipChange { add: vec![n(2)], ..MembershipChange::default() }));
+            inputs.push_back(Input::Reconfigure(Box::new(MembershipChange {
+                add: vec![n(2)],
+                ..MembershipChange::default()
+            })));
         } else if inputs.is_empty() && raft.status().applied < applied {
             inputs.push_back(Input::Applied { through: applied, results: Vec::new() });
         }
