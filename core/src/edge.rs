@@ -18,66 +18,13 @@
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use crate::digest::Chain;
+pub use crate::entry::LeftOut;
 use crate::entry::{Entry, EntryKind, Proposal};
 use crate::machine::StateMachine;
 use crate::machine::session;
-use crate::types::{Digest, LogIndex, NodeId, RequestNumber};
-
-/// Most ranges that one node subscribes to: they travel in each configuration.
-pub const MAX_RANGES: usize = 256;
-
-/// A node with a subscription.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Edge {
-    /// Who.
-    pub node: NodeId,
-    /// What of the state it holds, as [`range_of`](crate::machine::range_of) names it; sorted, each once.
-    pub ranges: Vec<u64>,
-}
-
-impl Edge {
-    /// A node that holds these ranges.
-    #[must_use]
-    pub fn new(node: NodeId, ranges: impl IntoIterator<Item = u64>) -> Self {
-        Self { node, ranges: crate::few::distinct(ranges) }
-    }
-
-    /// Names the subscription: nodes with the same ranges have the same one.
-    #[must_use]
-    pub fn subscription(&self) -> Digest {
-        let mut chain = Chain::new();
-        self.ranges.hash(&mut chain);
-        Digest(chain.finish())
-    }
-
-    /// Whether there are ranges, and not too many, sorted and each once.
-    #[must_use]
-    pub fn is_well_formed(&self) -> bool {
-        !self.ranges.is_empty() && self.ranges.len() <= MAX_RANGES && self.ranges.is_sorted_by(|a, b| a < b)
-    }
-}
-
-/// What stands in the place of a body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LeftOut {
-    /// Digest of the whole entry.
-    pub entry: Digest,
-    /// The session that the client's command names.
-    pub session: LogIndex,
-    /// The low-water mark that the client's command carries.
-    pub acknowledged: RequestNumber,
-}
-
-impl LeftOut {
-    /// What the payload of an entry of kind [`EntryKind::Elided`] says; `None` where it says nothing.
-    #[must_use]
-    pub fn decode(payload: &[u8]) -> Option<Self> {
-        postcard::from_bytes(payload).ok()
-    }
-}
+pub use crate::membership::{Edge, MAX_RANGES};
+use crate::types::Digest;
 
 /// The entry as it goes to a node that holds these ranges.
 #[must_use]
@@ -113,6 +60,7 @@ mod tests {
     use crate::machine::range_of;
     use crate::machine::session::Payload;
     use crate::protocols::raft::testing::entry;
+    use crate::types::{LogIndex, NodeId, RequestNumber};
 
     fn set(key: &str, value: &str) -> Arc<Entry> {
         let command = Operation::Set { key: key.into(), value: value.into() }.encode();

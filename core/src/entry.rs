@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
+use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Term, Wall};
 
 /// What an entry is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub enum EntryKind {
     /// Carries nothing but its log time: a leader lets time pass so that what is due expires.
     Tick,
     /// A command whose body was left out on the way to an edge that does not hold its ranges: never in the log of
-    /// anybody who votes. Its payload is a [`LeftOut`](crate::edge::LeftOut).
+    /// anybody who votes. Its payload is a [`LeftOut`].
     Elided,
 }
 
@@ -90,5 +90,24 @@ impl Proposal {
     #[must_use]
     pub fn new(client: ClientId, number: RequestNumber, payload: impl Into<Bytes>) -> Self {
         Self { client, number, class: Class::Critical, tags: Tags::new(), payload: payload.into() }
+    }
+}
+
+/// What stands in the place of a body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LeftOut {
+    /// Digest of the whole entry.
+    pub entry: Digest,
+    /// The session that the client's command names.
+    pub session: LogIndex,
+    /// The low-water mark that the client's command carries.
+    pub acknowledged: RequestNumber,
+}
+
+impl LeftOut {
+    /// What the payload of an entry of kind [`EntryKind::Elided`] says; `None` where it says nothing.
+    #[must_use]
+    pub fn decode(payload: &[u8]) -> Option<Self> {
+        postcard::from_bytes(payload).ok()
     }
 }

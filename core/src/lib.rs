@@ -6,6 +6,8 @@
 // Tests may; a protocol path says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
 
+pub mod client;
+pub mod conviction;
 pub mod crypto;
 pub mod digest;
 pub mod edge;

@@ -13,7 +13,10 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::edge::Edge;
+mod edge;
+
+pub use edge::{Edge, MAX_RANGES};
+
 use crate::few;
 use crate::types::NodeId;
 
@@ -206,7 +209,7 @@ pub enum Nonsense {
     #[error("{0} is an observer, which is never promoted; remove it and add it as a learner")]
     IsObserver(NodeId),
     /// An edge names what it holds.
-    #[error("{0} must subscribe to 1 to {max} ranges, sorted and each once", max = crate::edge::MAX_RANGES)]
+    #[error("{0} must subscribe to 1 to {max} ranges, sorted and each once", max = MAX_RANGES)]
     NoSubscription(NodeId),
     /// It cannot leave.
     #[error("{0} is not a member, or is promoted by the same change")]

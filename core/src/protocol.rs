@@ -23,12 +23,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::client::reply::Reply;
+use crate::client::request::Bundle;
+use crate::conviction::Conviction;
 use crate::crypto::Claim;
-use crate::edge::Edge;
 use crate::entry::Proposal;
-use crate::membership::MembershipChange;
-use crate::replica::evidence::Conviction;
-use crate::replica::{Bundle, Reply};
+use crate::membership::{Edge, MembershipChange};
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
 

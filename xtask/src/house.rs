@@ -1,10 +1,10 @@
 //! Does the house keep to its own rules?
 //!
-//! Only what no compiler and no lint can see: which crate may use which, how
+//! Only what no compiler and no lint can see: which crate or module may use which, how
 //! long a file may be, and that the claims are listed. Clocks, hash maps and
 //! printing in core and lab are refused by their `clippy.toml`.
 
-use crate::place;
+use crate::{circles, place};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use std::fs;
@@ -30,6 +30,7 @@ pub fn check() -> Result<()> {
     let metadata = place::output(&mut place::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let mut broken = forbidden_arrows(&metadata)?;
+    broken.extend(circles::find(&place::root())?);
     for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
         let manifest = Path::new(package["manifest_path"].as_str().context("a package has no manifest")?);
         long_files(manifest.parent().context("a manifest lies in a folder")?, &mut broken)?;

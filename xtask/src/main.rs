@@ -7,6 +7,7 @@
 //! `wasm-bindgen` of the workspace and nothing has to be installed. Read next:
 //! `gate.rs` for what is tested, `page.rs` for what a browser downloads.
 
+mod circles;
 mod events;
 mod gate;
 mod host;

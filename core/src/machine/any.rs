@@ -11,8 +11,8 @@ use bytes::Bytes;
 use super::kv::{KeyValue, Operation};
 use super::look::{self, Look};
 use super::{NotAState, StateMachine, cluster, workflow};
+use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::replica::evidence::Conviction;
 use crate::types::{Digest, LogIndex, Wall};
 
 /// A machine by name.

@@ -24,8 +24,8 @@ use super::kv::Answer;
 use super::look::Look;
 use super::table::Table;
 use super::{NotAState, Refusal, StateMachine, read_state};
+use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::replica::evidence::Conviction;
 use crate::types::{Digest, LogIndex, Span, Wall};
 
 mod command;

@@ -9,8 +9,8 @@
 
 use bytes::Bytes;
 
+use crate::conviction::Conviction;
 use crate::entry::Tags;
-use crate::replica::evidence::Conviction;
 use crate::types::{Digest, LogIndex, Wall};
 
 pub mod any;

@@ -26,12 +26,12 @@ use std::hash::{Hash, Hasher as _};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::edge::LeftOut;
-use crate::entry::{Entry, EntryKind};
+use crate::conviction::Conviction;
+use crate::entry::{Entry, EntryKind, LeftOut};
 use crate::machine::{NotAState, StateMachine};
 use crate::protocol::Applied;
 use crate::replica::epoch::change;
-use crate::replica::evidence::{Conviction, Evidence, decided};
+use crate::replica::evidence::{Evidence, decided};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Wall};
 
 mod payload;

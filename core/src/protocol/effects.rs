@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::{Effect, OperatorAnswer, Outcome, ReadHow, ReadRequest};
-use crate::edge::Edge;
-use crate::replica::request;
+use crate::client::request;
+use crate::membership::Edge;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
 

@@ -21,8 +21,7 @@ pub mod log_time;
 mod note;
 pub(crate) mod persist;
 pub mod pool;
-pub mod reply;
-pub mod request;
+pub mod signed;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -42,18 +41,12 @@ pub use reply::{Replies, Reply};
 pub use request::Bundle;
 pub use transfer::{Chunk, FetchChunk, Transfer};
 
-use crate::crypto::{Domain, Family, Signer};
+pub use crate::client::{reply, request, session};
+use crate::crypto::Signer;
 use crate::types::NodeId;
 
 /// Where a node finds its key. The laboratory has those of all its nodes, a native node its own alone.
 pub trait Signers: Debug + Send + Sync {
     /// The signer of this node; `None` where its key is not here, and then the node stays silent.
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>>;
-}
-
-/// What clients and replicas sign to each other belongs to a cluster, whichever protocol orders it: a request that is
-/// asked again after a switch of protocols is the same request.
-#[must_use]
-pub fn session(cluster: u64) -> Domain {
-    Domain { cluster, configuration: 0, instance: 0, family: Family::Session }
 }

@@ -6,8 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::conviction::Conviction;
 use crate::machine::{NotAState, read_state};
-use crate::replica::evidence::Conviction;
 
 /// The rest of a snapshot.
 pub(super) struct Rest<'a> {

@@ -6,8 +6,8 @@
 //! and its turns: who is in the instance does not change within it, and a leader
 //! that does nothing costs a view, whoever it is.
 
-use super::{Config, Effects, HotStuff, Message, Timeout};
-use crate::replica::evidence::{Accuser, said_in_hotstuff};
+use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
+use crate::replica::evidence::{Accuser, Signed, Word};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -33,7 +33,7 @@ impl<R: Rules> HotStuff<R> {
             }
             Message::Timeout(_) => true,
             Message::Proposal(proposal) => {
-                self.accuser.show(0, &proposal.block);
+                self.accuser.show(0, proposal.block.hash(), proposal.block.header());
                 true
             }
             Message::Blocks(_)
@@ -58,5 +58,56 @@ impl<R: Rules> HotStuff<R> {
             self.broadcast(&Message::Evidence(evidence), None, out);
             self.pool.take_in(now.mono, vec![request], out);
         }
+    }
+}
+
+/// Passes each attestation in a verified message to `take`, with its signer.
+/// A replica skips the verification of what it already knows: such a message must not come here.
+pub(crate) fn said_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
+    let voted = |vote: &Vote| Signed {
+        word: Word::Vote(BlockId { view: vote.view, block: vote.block }),
+        signature: vote.signature,
+    };
+    match message {
+        Message::Proposal(proposal) => {
+            let block = BlockId { view: proposal.block.view(), block: proposal.block.hash() };
+            take(from, Signed { word: Word::Proposal(block), signature: proposal.signature });
+            said_in_certificate(proposal.block.justify(), take);
+            proposal.entered_by.iter().for_each(|proof| said_in_timeouts(proof, take));
+        }
+        Message::Vote(vote) => take(from, voted(vote)),
+        Message::Certificate(certificate) => said_in_certificate(certificate, take),
+        Message::Timeout(timeout) => {
+            let word = Word::Timeout { view: timeout.view, high: timeout.high.view };
+            take(from, Signed { word, signature: timeout.signature });
+            said_in_certificate(&timeout.high, take);
+            timeout.entered_by.iter().for_each(|proof| said_in_timeouts(proof, take));
+            timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
+        }
+        Message::TimeoutCertificate(proof) => said_in_timeouts(proof, take),
+        // Blocks that were asked for are known by their hashes: nobody verifies what is in them.
+        Message::Blocks(_)
+        | Message::Fetch(_)
+        | Message::Checkpoint(_)
+        | Message::Stable(_)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_)
+        | Message::Later { .. }
+        | Message::Epoch(_) => {}
+    }
+}
+
+fn said_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+    let QuorumCertificate { view, block, certificate } = certificate;
+    for (voter, signature) in certificate.signatures() {
+        let word = Word::Vote(BlockId { view: *view, block: *block });
+        take(*voter, Signed { word, signature: *signature });
+    }
+}
+
+fn said_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+    for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
+        take(*voter, Signed { word: Word::Timeout { view: proof.view, high: *high }, signature: *signature });
     }
 }

@@ -13,8 +13,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::message::QuorumCertificate;
-use crate::crypto::{Hash256, Hasher256};
+use crate::crypto::Hash256;
 use crate::replica::Batch;
+use crate::replica::signed::hotstuff::{Header, hash};
 use crate::types::Term;
 
 /// A block. Its hash is computed by whoever receives it.
@@ -33,36 +34,6 @@ struct Parts {
     view: Term,
     justify: Arc<QuorumCertificate>,
     batch: Batch,
-}
-
-/// A block with the hash of its batch in the batch's place: it shows what the block follows to whoever knows its hash.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Header {
-    /// The view that it was proposed in.
-    pub view: Term,
-    /// The certificate of its parent.
-    pub justify: Arc<QuorumCertificate>,
-    /// The hash of its batch.
-    pub batch: Hash256,
-}
-
-impl Header {
-    /// The hash of the block.
-    #[must_use]
-    pub fn hash(&self) -> Hash256 {
-        hash(self.view, &self.justify, &self.batch)
-    }
-}
-
-fn hash(view: Term, justify: &QuorumCertificate, batch: &Hash256) -> Hash256 {
-    let mut hasher = Hasher256::new();
-    hasher.number(view.0).number(justify.view.0).update(&justify.block.0);
-    let signatures = justify.certificate.signatures();
-    hasher.number(signatures.len() as u64);
-    for (voter, signature) in signatures {
-        hasher.number(u64::from(voter.0)).update(&signature.0);
-    }
-    hasher.update(&batch.0).finish()
 }
 
 impl From<Parts> for Block {

@@ -11,16 +11,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::block::Block;
-use crate::crypto::{Domain, Hash256, Signature, Statement};
+use crate::crypto::{Hash256, Signature};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Evidence;
+pub use crate::replica::signed::hotstuff::{QuorumCertificate, proposal_statement, timeout_statement, vote_statement};
 use crate::replica::{Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint, epoch};
 use crate::types::{NodeId, Term};
-
-/// Kinds of statements.
-const PROPOSAL: u8 = 1;
-const VOTE: u8 = 2;
-const TIMEOUT: u8 = 3;
 
 /// A message of HotStuff.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -128,17 +124,6 @@ pub struct Vote {
     pub signature: Signature,
 }
 
-/// A quorum has voted for one block (§4.2, "QC").
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct QuorumCertificate {
-    /// The block's view.
-    pub view: Term,
-    /// Which block.
-    pub block: Hash256,
-    /// The votes.
-    pub certificate: Certificate,
-}
-
 /// A replica gives up a view: it does not vote in it any more.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timeout {
@@ -181,25 +166,6 @@ pub struct SignedCheckpoint {
     pub checkpoint: Checkpoint,
     /// Of the sender.
     pub signature: Signature,
-}
-
-/// What a leader signs when it proposes.
-#[must_use]
-pub fn proposal_statement(domain: &Domain, view: Term, block: &Hash256) -> Statement {
-    Statement::new(domain, PROPOSAL).number(view.0).hash(block)
-}
-
-/// What a voter signs. `names_view` is the rule `hotstuff.certificate-names-view`.
-#[must_use]
-pub fn vote_statement(domain: &Domain, view: Term, block: &Hash256, names_view: bool) -> Statement {
-    let view = if names_view { view } else { Term(0) };
-    Statement::new(domain, VOTE).number(view.0).hash(block)
-}
-
-/// What a replica signs when it gives up a view; `high` is the view of its highest certificate.
-#[must_use]
-pub fn timeout_statement(domain: &Domain, view: Term, high: Term) -> Statement {
-    Statement::new(domain, TIMEOUT).number(view.0).number(high.0)
 }
 
 impl QuorumCertificate {

@@ -56,7 +56,7 @@ mod votes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use block::{Block, Header};
+pub use block::Block;
 pub use config::{Config, ConfigError, Settings};
 pub use event::{Event, IgnoreReason, ViewReason, VoteRefusal};
 pub use hard::{Committed, HardState};
@@ -64,7 +64,7 @@ pub use message::{
     Fetch, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate, Vote,
     proposal_statement, timeout_statement, vote_statement,
 };
-pub use safety::{BlockId, Promises};
+pub use safety::Promises;
 pub use status::{BlockStatus, Replica};
 
 use block_tree::{BlockTree, Root};
@@ -83,6 +83,7 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadHow};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Accuser;
+pub use crate::replica::signed::hotstuff::{BlockId, Header};
 use crate::replica::{Bundle, Note, Pool};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::Base;

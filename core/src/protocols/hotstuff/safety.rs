@@ -11,21 +11,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::BlockId;
 use super::block::Block;
 use super::block_tree::BlockTree;
 use super::event::VoteRefusal;
 use super::message::QuorumCertificate;
-use crate::crypto::Hash256;
 use crate::types::Term;
-
-/// A block by view and hash.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct BlockId {
-    /// Its view.
-    pub view: Term,
-    /// Its hash.
-    pub block: Hash256,
-}
 
 /// What a replica has promised with its votes, proposals and timeouts. Durable before any of them leaves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -17,11 +17,14 @@
 
 use std::sync::Arc;
 
+use super::history::Stop;
 use super::message::{Message, Phase};
+use super::rounds::{self, Ack};
 use super::{Config, Effects, Hybrid, config};
 use crate::crypto::{Domain, Family};
 use crate::protocol::Input;
-use crate::replica::evidence::{Accuser, Conviction, Evidence, said_in_pbft, said_in_rounds, said_in_stop};
+use crate::protocols::pbft::said_in_pbft;
+use crate::replica::evidence::{Accuser, Conviction, Evidence, Signed, Word};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -132,4 +135,51 @@ impl<R: Rules> Hybrid<R> {
         self.monitor.convict(now.mono);
         self.advance(now, out);
     }
+}
+
+/// Passes each attestation in a verified message to `take`, with its signer.
+pub(crate) fn said_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
+    match message {
+        rounds::Message::Append(append) => {
+            said_in_ack(from, &append.ack, take);
+            append.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
+            append.committed.iter().for_each(|committed| said_in_acks(&committed.acks, take));
+        }
+        rounds::Message::Ack(ack) => said_in_ack(from, ack, take),
+        rounds::Message::Vote(vote) => said_in_vote(vote, take),
+        rounds::Message::Lead(lead) => lead.votes.iter().for_each(|vote| said_in_vote(vote, take)),
+        rounds::Message::Decided(decided) => said_in_acks(&decided.committed.acks, take),
+        rounds::Message::Requests(_)
+        | rounds::Message::Wishes(_)
+        | rounds::Message::Checkpoint(_)
+        | rounds::Message::Standing(_)
+        | rounds::Message::Stable(_)
+        | rounds::Message::FetchLinks { .. }
+        | rounds::Message::Links(_)
+        | rounds::Message::FetchChunk(_)
+        | rounds::Message::Chunk(_) => {}
+    }
+}
+
+/// The same for a stop statement.
+pub(crate) fn said_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Signed)) {
+    let stable = stop.stable_mark();
+    let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);
+    let word = Word::Stopped { replica: stop.replica, stable, prepared };
+    take(stop.replica, Signed { word, signature: stop.signature });
+    stop.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
+}
+
+fn said_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, Signed)) {
+    take(by, Signed { word: Word::Acknowledged { mark: ack.mark, named: ack.named }, signature: ack.signature });
+}
+
+fn said_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, Signed)) {
+    acks.iter().for_each(|(voter, ack)| said_in_ack(*voter, ack, take));
+}
+
+fn said_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, Signed)) {
+    let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
+    take(vote.by, Signed { word: Word::VotedIn { term: vote.term, prepared }, signature: vote.signature });
+    vote.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
 }

@@ -16,13 +16,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::rounds::{Mark, Prepared, Stable};
+use super::rounds::{Prepared, Stable};
 use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
 use crate::quorum::Byzantine;
-use crate::types::{NodeId, Sequence, Term};
-
-/// The kind of a stop statement, among those of the instance that it ends.
-const STOP: u8 = 4;
+pub use crate::replica::signed::hybrid::stop_statement;
+use crate::types::{NodeId, Sequence};
 
 /// A replica acknowledges nothing more in an instance, and says what it holds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -35,25 +33,6 @@ pub struct Stop {
     pub prepared: Option<Arc<Prepared>>,
     /// Of `replica`.
     pub signature: Signature,
-}
-
-/// What a replica signs that stops with this checkpoint and this certificate.
-#[must_use]
-pub fn stop_statement(
-    domain: &Domain,
-    replica: NodeId,
-    (sequence, chain): (Sequence, Hash256),
-    prepared: Option<Mark>,
-) -> Statement {
-    let mark = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
-    Statement::new(domain, STOP)
-        .number(u64::from(replica.0))
-        .number(sequence.0)
-        .hash(&chain)
-        .number(u64::from(prepared.is_some()))
-        .number(mark.term.0)
-        .number(mark.sequence.0)
-        .hash(&mark.hash)
 }
 
 impl Stop {

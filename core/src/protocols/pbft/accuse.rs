@@ -5,8 +5,9 @@
 //! its vote and its turns: who is in the instance does not change within it, and
 //! a primary that does nothing is left as every other one is.
 
-use super::{Config, Effects, Message, Pbft};
-use crate::replica::evidence::{Accuser, said_in_pbft};
+use super::{Assigned, Config, Effects, Message, NewView, Pbft, Subject, ViewChange};
+use crate::quorum::Byzantine;
+use crate::replica::evidence::{Accuser, Begun, Known, Left, Signed, Word};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -30,5 +31,69 @@ impl<R: Rules> Pbft<R> {
             self.broadcast(&Message::Evidence(evidence), None, out);
             self.on_requests(now, vec![request], out);
         }
+    }
+}
+
+/// Passes each attestation in a verified message to `take`, with its signer.
+pub(crate) fn said_in_pbft(message: &Message, from: NodeId, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+    match message {
+        Message::PrePrepare(said) => {
+            if let Some(primary) = quorum.in_turn(said.view) {
+                take(primary, Signed { word: Word::PrePrepare(said.subject()), signature: said.signature });
+            }
+        }
+        Message::Prepare(vote) => {
+            take(from, Signed { word: Word::Prepare(vote.subject), signature: vote.signature });
+        }
+        Message::Commit(vote) => {
+            take(from, Signed { word: Word::Commit(vote.subject), signature: vote.signature });
+        }
+        Message::ViewChange(change) => said_in_view_change(change, quorum, take),
+        Message::NewView(new_view) => said_in_new_view(new_view, quorum, take),
+        Message::Committed(committed) => {
+            let decided = &committed.decided;
+            for (voter, signature) in decided.certificate.signatures() {
+                take(*voter, Signed { word: Word::Commit(decided.subject), signature: *signature });
+            }
+        }
+        Message::Requests(_)
+        | Message::Checkpoint(_)
+        | Message::Standing(_)
+        | Message::Stable(_)
+        | Message::FetchValues(_)
+        | Message::Body(..)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_)
+        | Message::Later { .. }
+        | Message::Epoch(_) => {}
+    }
+}
+
+fn said_in_view_change(change: &ViewChange, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+    let left = Left { view: change.view, replica: change.replica, known: Known::of(change) };
+    take(change.replica, Signed { word: Word::ViewChange(Box::new(left)), signature: change.signature });
+    for prepared in &change.prepared {
+        let primary = quorum.in_turn(prepared.subject.view);
+        for (voter, signature) in prepared.certificate.signatures() {
+            let is_primary = Some(*voter) == primary;
+            let word = if is_primary { Word::PrePrepare(prepared.subject) } else { Word::Prepare(prepared.subject) };
+            take(*voter, Signed { word, signature: *signature });
+        }
+    }
+}
+
+fn said_in_new_view(new_view: &NewView, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+    let Some(primary) = quorum.in_turn(new_view.view) else { return };
+    let NewView { view, pre_prepares, view_changes, signature } = new_view;
+    let began = Word::Began { view: *view, content: new_view.content() };
+    take(primary, Signed { word: began, signature: *signature });
+    take(primary, Signed { word: Word::NewView(Box::new(Begun::of(new_view))), signature: *signature });
+    for Assigned { sequence, hash, signature } in pre_prepares {
+        let subject = Subject { view: *view, sequence: *sequence, hash: *hash };
+        take(primary, Signed { word: Word::PrePrepare(subject), signature: *signature });
+    }
+    for change in view_changes {
+        said_in_view_change(change, quorum, take);
     }
 }

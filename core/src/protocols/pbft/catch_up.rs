@@ -13,8 +13,8 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored};
-use super::message::{Committed, Message, PrePrepare, Prepared, Relayed, Stable, Stage, Standing, Vote};
-use super::{Effects, Pbft};
+use super::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, Standing, Vote};
+use super::{Effects, Pbft, Prepared};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;

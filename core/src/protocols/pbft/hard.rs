@@ -11,8 +11,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::message::{Decided, NewView, Prepared};
-use super::value::{Subject, Value};
+use super::message::Decided;
+use super::{NewView, Prepared, Subject, Value};
 use crate::crypto::{Hash256, Signature};
 use crate::replica::{StableCheckpoint, epoch};
 use crate::storage::Hard;

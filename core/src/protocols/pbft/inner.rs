@@ -9,8 +9,7 @@
 use std::sync::Arc;
 
 use super::message::Committed;
-use super::value::Value;
-use super::{Effects, Pbft};
+use super::{Effects, Pbft, Value};
 use crate::quorum::Byzantine;
 use crate::replica::{Bundle, Checkpoint, StableCheckpoint};
 use crate::rules::{Rule, Rules};

@@ -12,17 +12,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::value::{Subject, Value};
-use crate::crypto::{Claim, Domain, Hash256, Hasher256, Identity, Signature, Statement};
+use super::{NewView, Subject, Value, ViewChange};
+use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
 use crate::quorum::Byzantine;
-use crate::replica::epoch::{self, Root};
+use crate::replica::epoch::{self};
 use crate::replica::evidence::Evidence;
 use crate::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
-
-/// The kinds of statements that go on where those of [`Subject`]s end.
-const VIEW_CHANGE: u8 = 4;
-const NEW_VIEW: u8 = 5;
 
 /// A primary orders a value (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -54,32 +50,6 @@ pub struct Vote {
     pub signature: Signature,
 }
 
-/// Proof that a value was prepared: the primary's pre-prepare, and prepares of others for the same, a quorum together
-/// (§4.2).
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Prepared {
-    /// What was prepared.
-    pub subject: Subject,
-    /// The primary's signature is of its pre-prepare.
-    pub certificate: Certificate,
-}
-
-impl Prepared {
-    /// Whether the view's primary and a quorum with it have signed.
-    #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
-        let primary = quorum.in_turn(self.subject.view);
-        self.certificate.is_enough(quorum) && self.certificate.voters().any(|voter| Some(voter) == primary)
-    }
-
-    fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
-        let primary = quorum.in_turn(self.subject.view);
-        let (ordered, prepared) = (self.subject.pre_prepare(domain), self.subject.prepare(domain));
-        let statement = |voter| if Some(voter) == primary { ordered.clone() } else { prepared.clone() };
-        self.certificate.claims(statement, claims);
-    }
-}
-
 /// Proof that a value is committed: commits of a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
@@ -87,139 +57,6 @@ pub struct Decided {
     pub subject: Subject,
     /// Commits.
     pub certificate: Certificate,
-}
-
-/// A replica leaves all views below this one, and says what it knows (§4.4).
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct ViewChange {
-    /// The view that it asks for.
-    pub view: Term,
-    /// Who.
-    pub replica: NodeId,
-    /// 𝒞: its stable checkpoint; `None` at the beginning.
-    pub stable: Option<Arc<StableCheckpoint>>,
-    /// 𝒫: the newest proof of each sequence number after it at which something was prepared, in order.
-    pub prepared: Vec<Arc<Prepared>>,
-    /// Of `replica`. It is over what the proofs prove; which signatures prove it makes no difference.
-    pub signature: Signature,
-}
-
-impl ViewChange {
-    /// The sequence number of its stable checkpoint.
-    #[must_use]
-    pub fn low(&self) -> Sequence {
-        self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
-    }
-
-    fn content(&self) -> Hash256 {
-        let mut hasher = Hasher256::new();
-        hasher.number(self.low().0);
-        hasher.update(&self.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot).0);
-        hasher.number(self.prepared.len() as u64);
-        for Subject { view, sequence, hash } in self.prepared.iter().map(|prepared| prepared.subject) {
-            hasher.number(view.0).number(sequence.0).update(&hash.0);
-        }
-        hasher.finish()
-    }
-
-    /// What the replica signs.
-    #[must_use]
-    pub fn statement(&self, domain: &Domain) -> Statement {
-        Statement::new(domain, VIEW_CHANGE).number(self.view.0).number(u64::from(self.replica.0)).hash(&self.content())
-    }
-
-    /// What has to be verified before it is believed, whether it comes alone or in a new view.
-    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
-        let by = Identity::Node(self.replica);
-        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
-        if let Some(stable) = &self.stable {
-            stable.claims(domain, claims);
-        }
-        for prepared in &self.prepared {
-            prepared.claims(domain, quorum, claims);
-        }
-    }
-
-    /// Whether an honest replica may say it, signatures apart: all certificates are of quorums and older than the view,
-    /// sequence numbers rise and lie in the window after the checkpoint. The root is what the instance begins with.
-    #[must_use]
-    pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
-        let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
-        let fits = |prepared: &Arc<Prepared>| {
-            let Subject { view, sequence, .. } = prepared.subject;
-            view < self.view && low < sequence && sequence <= high && prepared.is_enough(quorum)
-        };
-        self.view <= Term::MAX
-            && quorum.is_voter(self.replica)
-            && self.prepared.len() as u64 <= window
-            && self.stable.as_ref().is_none_or(|stable| stable.is_proven_after(root, quorum))
-            && self.prepared.is_sorted_by(|a, b| a.subject.sequence < b.subject.sequence)
-            && self.prepared.iter().all(fits)
-    }
-}
-
-/// A pre-prepare of a new view, without its body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Assigned {
-    /// Where.
-    pub sequence: Sequence,
-    /// What: the hash of a value.
-    pub hash: Hash256,
-    /// The new primary's, of the pre-prepare in the new view.
-    pub signature: Signature,
-}
-
-/// A new primary shows what it begins with, and from what it follows (§4.4).
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct NewView {
-    /// The view.
-    pub view: Term,
-    /// 𝒱: view changes of a quorum, by replica.
-    pub view_changes: Vec<Arc<ViewChange>>,
-    /// 𝒪: what it orders again, in order.
-    pub pre_prepares: Vec<Assigned>,
-    /// Of the view's primary.
-    pub signature: Signature,
-}
-
-impl NewView {
-    /// The hash of what it begins with and of what that follows from.
-    #[must_use]
-    pub fn content(&self) -> Hash256 {
-        let mut hasher = Hasher256::new();
-        hasher.number(self.view_changes.len() as u64);
-        for change in &self.view_changes {
-            hasher.number(u64::from(change.replica.0)).update(&change.content().0);
-        }
-        for Assigned { sequence, hash, .. } in &self.pre_prepares {
-            hasher.number(sequence.0).update(&hash.0);
-        }
-        hasher.finish()
-    }
-
-    /// What the primary signs.
-    #[must_use]
-    pub fn statement(&self, domain: &Domain) -> Statement {
-        new_view_statement(domain, self.view, &self.content())
-    }
-
-    fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
-        let Some(primary) = quorum.in_turn(self.view) else { return };
-        let by = Identity::Node(primary);
-        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
-        for Assigned { sequence, hash, signature } in &self.pre_prepares {
-            let subject = Subject { view: self.view, sequence: *sequence, hash: *hash };
-            claims.push(Claim { by, statement: subject.pre_prepare(domain), signature: *signature });
-        }
-        for change in &self.view_changes {
-            change.claims(domain, quorum, claims);
-        }
-    }
-}
-
-/// What a primary signs of a new view with this content.
-pub(crate) fn new_view_statement(domain: &Domain, view: Term, content: &Hash256) -> Statement {
-    Statement::new(domain, NEW_VIEW).number(view.0).hash(content)
 }
 
 /// A value with the proof that it is committed, for whoever has missed it.

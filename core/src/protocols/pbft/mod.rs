@@ -50,24 +50,20 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod timers;
-mod value;
 mod view_change;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+pub(crate) use accuse::said_in_pbft;
 pub use config::{Config, ConfigError, Epoch, Settings};
 pub use event::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
 pub use hard::{HardSlot, HardState};
 pub use inner::Ending;
-pub(crate) use message::new_view_statement;
-pub use message::{
-    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, Standing, ViewChange,
-    Vote,
-};
+pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, Standing, Vote};
 pub use status::{Phase, Replica, SlotStatus};
-pub use value::{Subject, Value};
-pub use view_change::{Follows, follows};
+
+pub use crate::replica::signed::pbft::{Assigned, Follows, NewView, Prepared, Subject, Value, ViewChange, follows};
 
 use crate::crypto::{Claim, Domain, Signer};
 use crate::entry::Proposal;

@@ -21,9 +21,8 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored, Refusal};
-use super::message::{Decided, Message, PrePrepare, Prepared, Vote};
-use super::value::{Subject, Value};
-use super::{Effects, Pbft};
+use super::message::{Decided, Message, PrePrepare, Vote};
+use super::{Effects, Pbft, Prepared, Subject, Value};
 use crate::crypto::Signature;
 use crate::replica::{Batch, Bundle, Certificate};
 use crate::rules::{Rule, Rules};

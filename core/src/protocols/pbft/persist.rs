@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use super::NewView;
 use super::hard::{HardSlot, HardState};
-use super::message::NewView;
 use crate::replica::{StableCheckpoint, persist};
 use crate::types::Sequence;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::hard::HardSlot;
 use super::message::PrePrepare;
-use super::value::{Subject, Value};
+use super::{Subject, Value};
 use crate::crypto::{Hash256, Signature};
 use crate::types::{Sequence, Term};
 

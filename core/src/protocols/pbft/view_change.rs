@@ -15,52 +15,11 @@
 use std::sync::Arc;
 
 use super::event::{Event, NewViewRefusal, ViewChangeReason};
-use super::message::{Assigned, Message, NewView, Prepared, ViewChange};
-use super::value::Subject;
-use super::{Effects, Pbft};
+use super::message::Message;
+use super::{Assigned, Effects, Follows, NewView, Pbft, Prepared, Subject, ViewChange, follows};
 use crate::crypto::{Hash256, Signature};
-use crate::replica::StableCheckpoint;
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
-
-/// What a set of view changes leads to (§4.4).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Follows {
-    /// The highest proven checkpoint: min-s.
-    pub stable: Option<Arc<StableCheckpoint>>,
-    /// What is ordered again, in order, and what proves it; a null request has no proof.
-    pub values: Vec<(Sequence, Hash256, Option<Arc<Prepared>>)>,
-}
-
-/// Computes 𝒪 from 𝒱: min-s is the highest proven checkpoint, max-s the highest prepared sequence number; each number
-/// between them gets the value that was prepared there in the highest view, and the null request where none was.
-///
-/// The view changes are well formed and their signatures hold. `with_null` is the rule `pbft.null-requests`.
-#[must_use]
-pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> Follows {
-    let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {
-        // Two proofs of one checkpoint are of one state; which of them is taken makes no difference.
-        stable.checkpoint.sequence
-    });
-    let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);
-    let mut best: Vec<Option<&Arc<Prepared>>> = Vec::new();
-    for prepared in view_changes.iter().flat_map(|change| &change.prepared) {
-        let Some(place) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
-        let Ok(place) = usize::try_from(place) else { continue };
-        if place >= best.len() {
-            best.resize(place + 1, None);
-        }
-        let newer = |known: &&Arc<Prepared>| known.subject.view < prepared.subject.view;
-        if best[place].as_ref().is_none_or(newer) {
-            best[place] = Some(prepared);
-        }
-    }
-    let values = (low.next().0..).map(Sequence).zip(best).filter_map(|(sequence, prepared)| match prepared {
-        Some(prepared) => Some((sequence, prepared.subject.hash, Some(Arc::clone(prepared)))),
-        None => with_null.then_some((sequence, null, None)),
-    });
-    Follows { values: values.collect(), stable: stable.cloned() }
-}
 
 /// View changes by the voters' places, the newest of each.
 #[derive(Clone, Debug, Default)]

@@ -24,10 +24,10 @@ use std::sync::Arc;
 use super::event::Event;
 use super::word::Signed;
 use super::{Conviction, Evidence, Watch, decided};
-use crate::crypto::{Domain, Signer};
+use crate::crypto::{Domain, Hash256, Signer};
 use crate::protocol::Effects;
-use crate::protocols::hotstuff::Block;
 use crate::replica::Bundle;
+use crate::replica::signed::hotstuff::Header;
 use crate::types::{Mono, NodeId, Span};
 
 /// Words of each peer that a watch remembers: those of a whole pipeline, more than once.
@@ -98,9 +98,9 @@ impl Accuser {
     }
 
     /// Takes a block that was proposed, before the votes for it.
-    pub(crate) fn show(&mut self, place: usize, block: &Block) {
+    pub(crate) fn show(&mut self, place: usize, hash: Hash256, header: Header) {
         if let Some(watch) = self.watches.get_mut(place) {
-            watch.show_as(block.hash(), block.header());
+            watch.show_as(hash, header);
         }
     }
 

@@ -10,7 +10,7 @@
 use bytes::Bytes;
 
 use super::Evidence;
-use crate::crypto::Signer;
+use crate::crypto::{Claim, Signer};
 use crate::entry::{Class, Proposal, Tags};
 use crate::replica::{Bundle, request};
 use crate::types::{ClientId, NodeId, RequestNumber};
@@ -54,4 +54,14 @@ pub fn ask(cluster: u64, by: NodeId, evidence: &Evidence, signer: &dyn Signer) -
     let (client, payload) = (request::client_of(by), payload(evidence));
     let proposal = Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload };
     Bundle::signed(cluster, core::iter::once(proposal).collect(), signer)
+}
+
+impl Bundle {
+    /// The signatures to verify before a replica accepts the bundle: the client's, and those of any evidence in it.
+    pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
+        claims.push(self.claim(cluster));
+        if let Some(evidence) = in_bundle(self) {
+            claims.extend(evidence.claims(cluster));
+        }
+    }
 }

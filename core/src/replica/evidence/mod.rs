@@ -30,10 +30,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use accuser::Accuser;
 pub use event::Event;
-pub use offence::{MAX_WINDOW, Offence};
+pub use offence::MAX_WINDOW;
 pub use watch::Watch;
-pub use word::{Begun, Known, Left, Signed, Word, said_in_hotstuff, said_in_pbft, said_in_rounds, said_in_stop};
+pub use word::{Begun, Known, Left, Signed, Word};
 
+pub use crate::conviction::{Conviction, Offence};
 use crate::crypto::{Claim, Domain, Forged, Hash256, Identity, Verifier};
 use crate::types::NodeId;
 
@@ -48,31 +49,6 @@ pub struct Evidence {
     instance: u64,
     first: Signed,
     second: Option<Signed>,
-}
-
-/// A verdict that everybody comes to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Conviction {
-    /// Who has lied.
-    pub culprit: NodeId,
-    /// How.
-    pub offence: Offence,
-    /// What proves it: the hash of the evidence.
-    pub evidence: Hash256,
-    /// In which instance of the protocol it was said.
-    pub instance: u64,
-}
-
-impl Conviction {
-    /// The evidence's hash as one word, as the cluster's own records name evidence.
-    #[must_use]
-    pub fn name(&self) -> String {
-        use core::fmt::Write as _;
-        self.evidence.0.iter().fold(String::with_capacity(64), |mut text, byte| {
-            write!(text, "{byte:02x}").expect("a string takes all that is written");
-            text
-        })
-    }
 }
 
 /// Why evidence convicts nobody.

@@ -5,12 +5,8 @@
 //! view change (in the hybrid: vote and stop statement) and timeout; of the blocks that were proposed so many headers.
 //! Who floods displaces its own words alone. A peer is found out once.
 //!
-//! Whoever calls hands in words that are verified ([`said_in_pbft`],
-//! [`said_in_hotstuff`]); a word that is not could take the place of one that
+//! The caller must verify each attestation first. A forged one could take the place of one that
 //! is, and evidence with it would convict nobody.
-//!
-//! [`said_in_pbft`]: super::said_in_pbft
-//! [`said_in_hotstuff`]: super::said_in_hotstuff
 
 use std::collections::VecDeque;
 
@@ -20,7 +16,7 @@ use super::offence::{self, subject};
 use super::word::{Signed, Word};
 use super::{Evidence, offence::acknowledged, offence::began, offence::block};
 use crate::crypto::{Domain, Hash256};
-use crate::protocols::hotstuff::Header;
+use crate::replica::signed::hotstuff::Header;
 use crate::types::{NodeId, Sequence, Term};
 
 /// What all peers have said of late, in one domain.

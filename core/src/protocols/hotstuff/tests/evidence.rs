@@ -7,8 +7,9 @@ use proptest::prelude::*;
 use super::super::Message;
 use super::cluster::World;
 use super::{liars, random};
+use crate::protocols::hotstuff::accuse::said_in_hotstuff;
+use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::Gathered;
-use crate::replica::evidence::{Offence, said_in_hotstuff};
 
 /// All that was said in a run.
 fn gather(world: &World) -> Gathered {

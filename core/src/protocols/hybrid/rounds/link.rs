@@ -8,12 +8,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::{Domain, Hash256, Hasher256, Statement};
+use crate::crypto::{Hash256, Hasher256};
 use crate::replica::Batch;
+pub use crate::replica::signed::hybrid::Mark;
 use crate::types::{Sequence, Term};
-
-/// The kind of an acknowledgement, among the statements of its domain.
-const ACKNOWLEDGE: u8 = 1;
 
 /// One place of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -94,51 +92,10 @@ impl Link {
     }
 }
 
-/// A history, by its last link, in a term.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Mark {
-    /// The term in which it is acknowledged.
-    pub term: Term,
-    /// Where it ends.
-    pub sequence: Sequence,
-    /// Its chain hash.
-    pub hash: Hash256,
-}
-
-impl Mark {
-    /// What makes one certificate higher than another: term, then place.
-    #[must_use]
-    pub fn rank(&self) -> (Term, Sequence) {
-        (self.term, self.sequence)
-    }
-
-    /// What a replica signs that has this history, and whose highest prepare certificate is of `named`. It covers the
-    /// whole prefix: nobody acknowledges two histories in one term of which neither continues the other.
-    #[must_use]
-    pub fn acknowledge(&self, domain: &Domain, named: Option<Self>) -> Statement {
-        let none = Self { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
-        let (is_named, named) = (u64::from(named.is_some()), named.unwrap_or(none));
-        Statement::new(domain, ACKNOWLEDGE)
-            .number(self.term.0)
-            .number(self.sequence.0)
-            .hash(&self.hash)
-            .number(is_named)
-            .number(named.term.0)
-            .number(named.sequence.0)
-            .hash(&named.hash)
-    }
-
-    /// Whether an honest replica can mean it.
-    #[must_use]
-    pub fn is_possible(&self) -> bool {
-        self.term <= Term::MAX && self.sequence < Sequence::MAX
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::Family;
+    use crate::crypto::{Domain, Family};
     use crate::replica::testing::CLUSTER;
     use crate::types::Wall;
 

@@ -17,12 +17,10 @@ use super::link::{Link, Mark};
 use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::Root;
+use crate::replica::signed::hybrid::WISH;
+pub use crate::replica::signed::hybrid::vote_statement;
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
-
-/// Kinds of statements, after that of acknowledgements.
-const WISH: u8 = 2;
-const VOTE: u8 = 3;
 
 /// A replica has a history, and names its highest prepare certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -138,18 +136,6 @@ pub struct Vote {
     pub prepared: Option<Arc<Prepared>>,
     /// Of `by`.
     pub signature: Signature,
-}
-
-/// What a replica signs that votes in a term and shows this certificate.
-#[must_use]
-pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> Statement {
-    let named = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
-    Statement::new(domain, VOTE)
-        .number(term.0)
-        .number(u64::from(prepared.is_some()))
-        .number(named.term.0)
-        .number(named.sequence.0)
-        .hash(&named.hash)
 }
 
 impl Vote {

@@ -12,10 +12,11 @@ use super::{Cluster, Message};
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::protocol::{Input, Protocol as _};
 use crate::protocols::hybrid::Phase;
+use crate::protocols::hybrid::accuse::{said_in_rounds, said_in_stop};
 use crate::protocols::hybrid::rounds::Mark;
 use crate::protocols::hybrid::testing::{n, settings};
 use crate::replica::evidence::tests::Gathered;
-use crate::replica::evidence::{Evidence, Offence, Signed, Word, said_in_rounds, said_in_stop};
+use crate::replica::evidence::{Evidence, Offence, Signed, Word};
 use crate::replica::testing::TestSigner;
 use crate::types::{NodeId, Sequence, Term};
 

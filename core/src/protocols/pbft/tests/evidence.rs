@@ -9,9 +9,10 @@ use proptest::prelude::*;
 use super::cluster::{Cluster, Network, ROUGH, n, settings};
 use super::liars::lies;
 use super::runs::rough_run;
+use crate::protocols::pbft::accuse::said_in_pbft;
 use crate::quorum::Byzantine;
+use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::Gathered;
-use crate::replica::evidence::{Offence, said_in_pbft};
 use crate::rules::Rule;
 use crate::types::NodeId;
 

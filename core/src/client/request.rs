@@ -8,7 +8,6 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::evidence::decided;
 use super::session;
 use crate::crypto::{Claim, Hash256, Hasher256, Identity, Signature, Signer, Statement};
 use crate::entry::{Class, Proposal};
@@ -143,13 +142,5 @@ impl Bundle {
     pub fn claim(&self, cluster: u64) -> Claim {
         let (by, statement) = (identity(self.client()), statement(cluster, &self.hash));
         Claim { by, statement, signature: self.signature }
-    }
-    /// The same, with the signatures in evidence where a replica asks for a conviction: whoever accepts the request has
-    /// verified what it rests on.
-    pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
-        claims.push(self.claim(cluster));
-        if let Some(evidence) = decided::in_bundle(self) {
-            claims.extend(evidence.claims(cluster));
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! What is ordered, and what do the three phases speak of?
 //!
 //! A [`Value`] has a sequence number in a view; pre-prepares, prepares and commits
-//! name it by its hash (PBFT §4.2). Read `message` next.
+//! name it by its hash (PBFT §4.2). Read `pbft` next.
 
 use serde::{Deserialize, Serialize};
 

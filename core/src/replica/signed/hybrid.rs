@@ -1,0 +1,86 @@
+//! What does a replica sign in the hybrid's two rounds?
+//!
+//! Acknowledgements, votes and stop statements. Each names a history by a [`Mark`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::crypto::{Domain, Hash256, Statement};
+use crate::types::{NodeId, Sequence, Term};
+
+/// Kinds of statements.
+const ACKNOWLEDGE: u8 = 1;
+pub(crate) const WISH: u8 = 2;
+const VOTE: u8 = 3;
+const STOP: u8 = 4;
+
+/// A history, by its last link, in a term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Mark {
+    /// The term in which it is acknowledged.
+    pub term: Term,
+    /// Where it ends.
+    pub sequence: Sequence,
+    /// Its chain hash.
+    pub hash: Hash256,
+}
+
+impl Mark {
+    /// What makes one certificate higher than another: term, then place.
+    #[must_use]
+    pub fn rank(&self) -> (Term, Sequence) {
+        (self.term, self.sequence)
+    }
+
+    /// What a replica signs that has this history, and whose highest prepare certificate is of `named`. It covers the
+    /// whole prefix: nobody acknowledges two histories in one term of which neither continues the other.
+    #[must_use]
+    pub fn acknowledge(&self, domain: &Domain, named: Option<Self>) -> Statement {
+        let none = Self { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
+        let (is_named, named) = (u64::from(named.is_some()), named.unwrap_or(none));
+        Statement::new(domain, ACKNOWLEDGE)
+            .number(self.term.0)
+            .number(self.sequence.0)
+            .hash(&self.hash)
+            .number(is_named)
+            .number(named.term.0)
+            .number(named.sequence.0)
+            .hash(&named.hash)
+    }
+
+    /// Whether an honest replica can mean it.
+    #[must_use]
+    pub fn is_possible(&self) -> bool {
+        self.term <= Term::MAX && self.sequence < Sequence::MAX
+    }
+}
+
+/// What a replica signs that votes in a term and shows this certificate.
+#[must_use]
+pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> Statement {
+    let named = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
+    Statement::new(domain, VOTE)
+        .number(term.0)
+        .number(u64::from(prepared.is_some()))
+        .number(named.term.0)
+        .number(named.sequence.0)
+        .hash(&named.hash)
+}
+
+/// What a replica signs that stops with this checkpoint and this certificate.
+#[must_use]
+pub fn stop_statement(
+    domain: &Domain,
+    replica: NodeId,
+    (sequence, chain): (Sequence, Hash256),
+    prepared: Option<Mark>,
+) -> Statement {
+    let mark = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
+    Statement::new(domain, STOP)
+        .number(u64::from(replica.0))
+        .number(sequence.0)
+        .hash(&chain)
+        .number(u64::from(prepared.is_some()))
+        .number(mark.term.0)
+        .number(mark.sequence.0)
+        .hash(&mark.hash)
+}

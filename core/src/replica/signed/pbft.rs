@@ -1,0 +1,216 @@
+//! What does a PBFT replica sign in a view change, and what follows from it?
+//!
+//! PBFT §4.4. `value` has the statements of the normal case.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub use super::value::{Subject, Value};
+use crate::crypto::{Claim, Domain, Hash256, Hasher256, Identity, Signature, Statement};
+use crate::quorum::Byzantine;
+use crate::replica::epoch::Root;
+use crate::replica::{Certificate, StableCheckpoint};
+use crate::types::{NodeId, Sequence, Term};
+
+/// The kinds of statements that go on where those of [`Subject`]s end.
+const VIEW_CHANGE: u8 = 4;
+const NEW_VIEW: u8 = 5;
+
+/// Proof that a value was prepared: the primary's pre-prepare, and prepares of others for the same, a quorum together
+/// (§4.2).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Prepared {
+    /// What was prepared.
+    pub subject: Subject,
+    /// The primary's signature is of its pre-prepare.
+    pub certificate: Certificate,
+}
+
+impl Prepared {
+    /// Whether the view's primary and a quorum with it have signed.
+    #[must_use]
+    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
+        let primary = quorum.in_turn(self.subject.view);
+        self.certificate.is_enough(quorum) && self.certificate.voters().any(|voter| Some(voter) == primary)
+    }
+
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+        let primary = quorum.in_turn(self.subject.view);
+        let (ordered, prepared) = (self.subject.pre_prepare(domain), self.subject.prepare(domain));
+        let statement = |voter| if Some(voter) == primary { ordered.clone() } else { prepared.clone() };
+        self.certificate.claims(statement, claims);
+    }
+}
+
+/// A replica leaves all views below this one, and says what it knows (§4.4).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ViewChange {
+    /// The view that it asks for.
+    pub view: Term,
+    /// Who.
+    pub replica: NodeId,
+    /// 𝒞: its stable checkpoint; `None` at the beginning.
+    pub stable: Option<Arc<StableCheckpoint>>,
+    /// 𝒫: the newest proof of each sequence number after it at which something was prepared, in order.
+    pub prepared: Vec<Arc<Prepared>>,
+    /// Of `replica`. It is over what the proofs prove; which signatures prove it makes no difference.
+    pub signature: Signature,
+}
+
+impl ViewChange {
+    /// The sequence number of its stable checkpoint.
+    #[must_use]
+    pub fn low(&self) -> Sequence {
+        self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
+    }
+
+    fn content(&self) -> Hash256 {
+        let mut hasher = Hasher256::new();
+        hasher.number(self.low().0);
+        hasher.update(&self.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot).0);
+        hasher.number(self.prepared.len() as u64);
+        for Subject { view, sequence, hash } in self.prepared.iter().map(|prepared| prepared.subject) {
+            hasher.number(view.0).number(sequence.0).update(&hash.0);
+        }
+        hasher.finish()
+    }
+
+    /// What the replica signs.
+    #[must_use]
+    pub fn statement(&self, domain: &Domain) -> Statement {
+        Statement::new(domain, VIEW_CHANGE).number(self.view.0).number(u64::from(self.replica.0)).hash(&self.content())
+    }
+
+    /// What has to be verified before it is believed, whether it comes alone or in a new view.
+    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+        let by = Identity::Node(self.replica);
+        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
+        if let Some(stable) = &self.stable {
+            stable.claims(domain, claims);
+        }
+        for prepared in &self.prepared {
+            prepared.claims(domain, quorum, claims);
+        }
+    }
+
+    /// Whether an honest replica may say it, signatures apart: all certificates are of quorums and older than the view,
+    /// sequence numbers rise and lie in the window after the checkpoint. The root is what the instance begins with.
+    #[must_use]
+    pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
+        let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
+        let fits = |prepared: &Arc<Prepared>| {
+            let Subject { view, sequence, .. } = prepared.subject;
+            view < self.view && low < sequence && sequence <= high && prepared.is_enough(quorum)
+        };
+        self.view <= Term::MAX
+            && quorum.is_voter(self.replica)
+            && self.prepared.len() as u64 <= window
+            && self.stable.as_ref().is_none_or(|stable| stable.is_proven_after(root, quorum))
+            && self.prepared.is_sorted_by(|a, b| a.subject.sequence < b.subject.sequence)
+            && self.prepared.iter().all(fits)
+    }
+}
+
+/// A pre-prepare of a new view, without its body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Assigned {
+    /// Where.
+    pub sequence: Sequence,
+    /// What: the hash of a value.
+    pub hash: Hash256,
+    /// The new primary's, of the pre-prepare in the new view.
+    pub signature: Signature,
+}
+
+/// A new primary shows what it begins with, and from what it follows (§4.4).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct NewView {
+    /// The view.
+    pub view: Term,
+    /// 𝒱: view changes of a quorum, by replica.
+    pub view_changes: Vec<Arc<ViewChange>>,
+    /// 𝒪: what it orders again, in order.
+    pub pre_prepares: Vec<Assigned>,
+    /// Of the view's primary.
+    pub signature: Signature,
+}
+
+impl NewView {
+    /// The hash of what it begins with and of what that follows from.
+    #[must_use]
+    pub fn content(&self) -> Hash256 {
+        let mut hasher = Hasher256::new();
+        hasher.number(self.view_changes.len() as u64);
+        for change in &self.view_changes {
+            hasher.number(u64::from(change.replica.0)).update(&change.content().0);
+        }
+        for Assigned { sequence, hash, .. } in &self.pre_prepares {
+            hasher.number(sequence.0).update(&hash.0);
+        }
+        hasher.finish()
+    }
+
+    /// What the primary signs.
+    #[must_use]
+    pub fn statement(&self, domain: &Domain) -> Statement {
+        new_view_statement(domain, self.view, &self.content())
+    }
+
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
+        let Some(primary) = quorum.in_turn(self.view) else { return };
+        let by = Identity::Node(primary);
+        claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
+        for Assigned { sequence, hash, signature } in &self.pre_prepares {
+            let subject = Subject { view: self.view, sequence: *sequence, hash: *hash };
+            claims.push(Claim { by, statement: subject.pre_prepare(domain), signature: *signature });
+        }
+        for change in &self.view_changes {
+            change.claims(domain, quorum, claims);
+        }
+    }
+}
+
+/// What a primary signs of a new view with this content.
+pub(crate) fn new_view_statement(domain: &Domain, view: Term, content: &Hash256) -> Statement {
+    Statement::new(domain, NEW_VIEW).number(view.0).hash(content)
+}
+
+/// What a set of view changes leads to (§4.4).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Follows {
+    /// The highest proven checkpoint: min-s.
+    pub stable: Option<Arc<StableCheckpoint>>,
+    /// What is ordered again, in order, and what proves it; a null request has no proof.
+    pub values: Vec<(Sequence, Hash256, Option<Arc<Prepared>>)>,
+}
+
+/// Computes 𝒪 from 𝒱: min-s is the highest proven checkpoint, max-s the highest prepared sequence number; each number
+/// between them gets the value that was prepared there in the highest view, and the null request where none was.
+///
+/// The view changes are well formed and their signatures hold. `with_null` is the rule `pbft.null-requests`.
+#[must_use]
+pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> Follows {
+    let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {
+        // Two proofs of one checkpoint are of one state; which of them is taken makes no difference.
+        stable.checkpoint.sequence
+    });
+    let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);
+    let mut best: Vec<Option<&Arc<Prepared>>> = Vec::new();
+    for prepared in view_changes.iter().flat_map(|change| &change.prepared) {
+        let Some(place) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
+        let Ok(place) = usize::try_from(place) else { continue };
+        if place >= best.len() {
+            best.resize(place + 1, None);
+        }
+        let newer = |known: &&Arc<Prepared>| known.subject.view < prepared.subject.view;
+        if best[place].as_ref().is_none_or(newer) {
+            best[place] = Some(prepared);
+        }
+    }
+    let values = (low.next().0..).map(Sequence).zip(best).filter_map(|(sequence, prepared)| match prepared {
+        Some(prepared) => Some((sequence, prepared.subject.hash, Some(Arc::clone(prepared)))),
+        None => with_null.then_some((sequence, null, None)),
+    });
+    Follows { values: values.collect(), stable: stable.cloned() }
+}
