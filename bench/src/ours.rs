@@ -6,8 +6,8 @@ use std::mem;
 use bytes::Bytes;
 use quorumscope_core::entry::{Class, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Mail, Protocol};
-use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft, Snapshots};
+use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Protocol};
+use quorumscope_core::protocols::raft::{AllOn, Config, Message, Raft, Snapshots};
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Digest, Mono, NodeId, Now, RequestNumber, Wall};
@@ -17,13 +17,15 @@ use crate::{Cluster, Commands, Setup, Tally};
 struct Node {
     raft: Raft,
     effects: EffectsOf<Raft>,
+    /// How many effects are carried out. Sends stay in the buffer until they are delivered.
+    done: usize,
     tally: Tally,
 }
 
 struct Ours {
     nodes: Vec<Node>,
-    /// The memory of the mail that is delivered, reused.
-    spare: Vec<Mail<Message>>,
+    /// The buffer whose sends are being delivered.
+    spare: EffectsOf<Raft>,
     now: Now,
     leader: usize,
     number: u64,
@@ -44,12 +46,13 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
         let image = DiskImage::formatted(1, *node, Membership::of(config.voters.clone()));
         Node {
             raft: Raft::recover(&config, *node, &image, 7, now).expect("settings that can work"),
-            effects: Effects::in_memory(),
+            effects: Effects::immediate(),
+            done: 0,
             tally: Tally::default(),
         }
     };
     let nodes = voters.iter().map(start).collect();
-    let mut cluster = Ours { nodes, spare: Vec::new(), now, leader: 0, number: 0, proposals: Vec::new() };
+    let mut cluster = Ours { nodes, spare: Effects::immediate(), now, leader: 0, number: 0, proposals: Vec::new() };
     cluster.fire(0);
     assert_eq!(cluster.nodes[0].raft.role(), Role::Leader);
     Box::new(cluster)
@@ -64,7 +67,7 @@ impl Node {
     /// Carries out what follows from a step until nothing does.
     #[inline]
     fn finish(&mut self, now: Now) {
-        while !self.effects.is_empty() {
+        while self.done < self.effects.as_slice().len() {
             if let Some(report) = self.execute() {
                 self.raft.step(now, *report, &mut self.effects);
             }
@@ -73,9 +76,9 @@ impl Node {
 
     /// Carries out the effects of a step. A report waits until all of them are carried out.
     fn execute(&mut self) -> Option<Box<Input<Message>>> {
-        let Self { raft, effects, tally } = self;
+        let Self { raft, effects, done, tally } = self;
         let mut report = None;
-        for effect in effects.iter_mut() {
+        for effect in &effects.as_slice()[*done..] {
             match effect {
                 Effect::Apply { from, through } => {
                     let commands = raft.log().between(*from, *through).filter(|entry| entry.kind == EntryKind::Command);
@@ -90,12 +93,12 @@ impl Node {
                     *tally = Tally::decode(&snapshot.data).expect("a snapshot holds a tally");
                 }
                 Effect::Answer { .. } | Effect::AnswerOperator(_) | Effect::Read { .. } | Effect::Note(_) => {}
-                Effect::Write(_) | Effect::Send { .. } => unreachable!("what a node holds in memory is its store"),
+                Effect::Write(_) | Effect::Send { .. } => {}
                 Effect::Project { .. } => unreachable!("there are no edges"),
                 Effect::Broken(fact) => panic!("{fact}"),
             }
         }
-        effects.clear();
+        *done = effects.as_slice().len();
         report
     }
 }
@@ -115,12 +118,14 @@ impl Ours {
     #[inline]
     fn deliver_from(&mut self, position: usize) -> bool {
         let Self { nodes, spare, now, .. } = self;
-        if nodes[position].effects.mail().is_empty() {
+        if nodes[position].effects.is_empty() {
             return false;
         }
-        mem::swap(spare, nodes[position].effects.mail());
+        mem::swap(spare, &mut nodes[position].effects);
+        nodes[position].done = 0;
         let from = nodes[position].raft.id();
-        for Mail { to, message } in spare.iter_mut() {
+        for effect in spare.iter_mut() {
+            let Effect::Send { to, message, .. } = effect else { continue };
             let node = &mut nodes[to.0 as usize - 1];
             node.raft.receive_in_place(*now, from, message, &mut node.effects);
             node.finish(*now);

@@ -27,7 +27,8 @@ fn main() -> Result<(), ConfigError> {
     }
 
     let client = ClientId(1);
-    let (mut leader, mut inputs, mut out) = (None, VecDeque::new(), Effects::new());
+    // This executor finishes each write before the next step, so it need not report writes.
+    let (mut leader, mut inputs, mut out) = (None, VecDeque::new(), Effects::immediate());
     while nodes.iter().any(|(_, _, store)| store.machine().get("colour").is_none()) {
         // Where nothing is left to do, time passes until the next timer.
         let (to, input) = inputs.pop_front().unwrap_or_else(|| {
@@ -48,10 +49,7 @@ fn main() -> Result<(), ConfigError> {
                 Effect::Send { to: peer, message, .. } => {
                     inputs.push_back((peer, Input::Receive { from: to, message }))
                 }
-                Effect::Write(write) => {
-                    disk.apply(&write).expect("a write continues the log");
-                    inputs.push_back((to, Input::Written(write.ticket)));
-                }
+                Effect::Write(write) => disk.apply(&write).expect("a write continues the log"),
                 Effect::Apply { from, through } => {
                     let results = disk.entries(from, through).iter().filter_map(|entry| store.apply_entry(entry));
                     inputs.push_back((to, Input::Applied { through, results: results.collect() }));

@@ -32,7 +32,7 @@ use crate::membership::{Edge, MembershipChange};
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
 
-pub use effects::{Effects, Mail};
+pub use effects::Effects;
 pub use operator::{ChangeFate, ChangeRefusal, OperatorAnswer, TransferRefusal};
 pub use status::{Progress, Role, Status, Timer, TimerKind, Transfer};
 

@@ -14,7 +14,7 @@ use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Protocol};
 use quorumscope_core::protocols::raft::{
-    AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply,
+    AllOn, AppendEntriesReply, AppendOutcome, Config, Message, Raft, RequestVoteReply,
 };
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;

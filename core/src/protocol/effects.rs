@@ -1,8 +1,6 @@
 //! Where does a step write down what follows from it?
 //!
-//! In one buffer that is used again for every step. What an executor promises
-//! decides what it is handed: one that does everything at once needs no reports,
-//! and one without a store no writes.
+//! In one buffer, which the executor reuses for every step.
 
 use std::sync::Arc;
 
@@ -12,40 +10,17 @@ use crate::membership::Edge;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
 
-/// A message that leaves at once.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Mail<M> {
-    /// To whom.
-    pub to: NodeId,
-    /// What.
-    pub message: M,
-}
-
 /// A reused buffer of effects.
 #[derive(Clone, Debug)]
 pub struct Effects<M, H, E> {
     list: Vec<Effect<M, H, E>>,
-    /// What an executor without a store sends: it waits for nothing.
-    mail: Vec<Mail<M>>,
     listening: bool,
-    executor: Executor,
-}
-
-/// What the executor of a buffer promises beyond the contract.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Executor {
-    /// Nothing: it reports what it has done.
-    #[default]
-    Reports,
-    /// It does everything at once.
-    Immediate,
-    /// It does, and keeps nothing: what a node holds in memory is its store.
-    InMemory,
+    immediate: bool,
 }
 
 impl<M, H, E> Default for Effects<M, H, E> {
     fn default() -> Self {
-        Self { list: Vec::new(), mail: Vec::new(), listening: false, executor: Executor::Reports }
+        Self { list: Vec::new(), listening: false, immediate: false }
     }
 }
 
@@ -67,36 +42,20 @@ impl<M, H, E> Effects<M, H, E> {
     /// results that clients wait for, by [`Input::Applied`](super::Input::Applied).
     #[must_use]
     pub fn immediate() -> Self {
-        Self { executor: Executor::Immediate, ..Self::default() }
-    }
-
-    /// An empty buffer for an executor without a store, which is [immediate](Effects::immediate) in all else: nothing
-    /// is handed out to be written, and what is to be applied is read from the node. Messages, which wait for nothing,
-    /// are collected apart, in [`Effects::mail`]. A cluster that lives and dies with its process needs no second copy of
-    /// every log.
-    #[must_use]
-    pub fn in_memory() -> Self {
-        Self { executor: Executor::InMemory, ..Self::default() }
+        Self { immediate: true, ..Self::default() }
     }
 
     /// An empty buffer for the same executor, for a protocol that runs inside of another one.
     #[must_use]
     pub fn alike<N, I, F>(&self) -> Effects<N, I, F> {
-        Effects { list: Vec::new(), mail: Vec::new(), listening: self.listening, executor: self.executor }
+        Effects { list: Vec::new(), listening: self.listening, immediate: self.immediate }
     }
 
     /// Whether what a step asks for counts as done when the step ends.
     #[inline]
     #[must_use]
     pub fn is_immediate(&self) -> bool {
-        self.executor != Executor::Reports
-    }
-
-    /// Whether it was made by [`Effects::in_memory`].
-    #[inline]
-    #[must_use]
-    pub fn is_in_memory(&self) -> bool {
-        self.executor == Executor::InMemory
+        self.immediate
     }
 
     /// Room is made first, so that the effect is put together where it stays: pushed as a value it would be copied,
@@ -110,15 +69,7 @@ impl<M, H, E> Effects<M, H, E> {
     /// Queues a message that promises nothing that is not durable yet, or names the write that it waits for.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: M, after: Option<Ticket>) {
-        if self.is_in_memory() {
-            return self.mail.extend(core::iter::once_with(|| Mail { to, message }));
-        }
         self.push(|| Effect::Send { to, message, after });
-    }
-
-    /// Messages to others, in order, for the executor of [`Effects::in_memory`] to take.
-    pub fn mail(&mut self) -> &mut Vec<Mail<M>> {
-        &mut self.mail
     }
 
     /// Queues a write, which is put together where it stays.

@@ -17,6 +17,7 @@ pub mod certificate;
 pub mod checkpoint;
 pub mod epoch;
 pub mod evidence;
+pub(crate) mod kernel;
 pub mod log_time;
 mod note;
 pub(crate) mod persist;

@@ -34,10 +34,6 @@ impl<H: Default> Persist<H> {
         Self { incarnation, issued: 0, completed: 0, open: None, outstanding: VecDeque::new(), durable }
     }
 
-    pub(crate) fn incarnation(&self) -> Incarnation {
-        self.incarnation
-    }
-
     /// Up to where the log is durable.
     pub(crate) fn durable(&self) -> LogIndex {
         self.durable
@@ -110,16 +106,17 @@ impl<H: Default> Persist<H> {
         numbers(write.hard.get_or_insert_default());
         let ticket = write.ticket;
         self.outstanding.push_back((ticket.sequence, last));
-        if !out.is_in_memory() {
-            out.write(|| *write);
-        }
+        out.write(|| *write);
         Some(ticket)
     }
 
-    /// A ticket for a write that somebody else makes, of nothing that the log holds.
-    pub(crate) fn issue(&mut self) -> Ticket {
+    /// A ticket for a write without entries that the caller makes. `is_done`: the executor is immediate.
+    pub(crate) fn issue(&mut self, is_done: bool) -> Ticket {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));
+        if is_done {
+            self.complete(self.ticket(self.issued));
+        }
         self.ticket(self.issued)
     }
 

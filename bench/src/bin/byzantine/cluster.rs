@@ -17,7 +17,7 @@ use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
 use quorumscope_core::entry::{Class, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Mail, Outcome, Protocol};
+use quorumscope_core::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::quorum::one_honest;
@@ -222,7 +222,7 @@ impl<P: Subject> Cluster<P> {
             let remembered = if P::MEETS_AGAIN && setup.scheme == Scheme::Real { needed.max(REMEMBERED) } else { 0 };
             Node {
                 replica: P::recover(&config, node, &image, 7, now),
-                effects: Effects::in_memory(),
+                effects: Effects::immediate(),
                 verified: Verified::new(remembered),
                 count: 0,
                 digest: 0,
@@ -343,12 +343,6 @@ impl<P: Subject> Cluster<P> {
                 }
             }
         }
-        let from = NodeId(at as u32 + 1);
-        let mail: Vec<_> = self.nodes[at].effects.mail().drain(..).collect();
-        for Mail { to, message } in mail {
-            self.count(&message);
-            self.queue.push_back((from, to, message));
-        }
     }
 
     fn carry_out(&mut self, at: usize, effect: EffectOf<P>) -> Option<Input<P::Message>> {
@@ -368,7 +362,12 @@ impl<P: Subject> Cluster<P> {
                 None
             }
             Effect::Broken(fact) => panic!("{fact}"),
-            Effect::Note(_) => None,
+            Effect::Send { to, message, .. } => {
+                self.count(&message);
+                self.queue.push_back((NodeId(at as u32 + 1), to, message));
+                None
+            }
+            Effect::Write(_) | Effect::Note(_) => None,
             other => panic!("nothing else happens in the normal case: {other:?}"),
         }
     }

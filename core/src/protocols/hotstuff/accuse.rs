@@ -53,10 +53,10 @@ impl<R: Rules> HotStuff<R> {
 
     /// Passes evidence on and asks for its decision, where it is time.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let said = self.accuser.due(now.mono, self.signer.as_deref(), out);
+        let said = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in said {
             self.broadcast(&Message::Evidence(evidence), None, out);
-            self.pool.take_in(now.mono, vec![request], out);
+            self.kernel.pool.take_in(now.mono, vec![request], out);
         }
     }
 }

@@ -114,7 +114,7 @@ impl<R: Rules> HotStuff<R> {
             return; // A later state was installed meanwhile.
         }
         let end = self.end.as_ref().filter(|end| end.at == at);
-        let membership = end.map_or(&self.members, |end| &end.members).clone();
+        let membership = end.map_or(&self.kernel.members, |end| &end.members).clone();
         let (term, log_time, is_last) = (self.term_of(at.view), at.log_time.unwrap_or_default(), end.is_some());
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
@@ -127,11 +127,11 @@ impl<R: Rules> HotStuff<R> {
             self.snapshots.taken.remove(0);
         }
         self.snapshots.taken.push(Taken { at, checkpoint, snapshot });
-        if let Some(signer) = &self.signer {
+        if let Some(signer) = &self.kernel.signer {
             let signature = signer.sign(&checkpoint.statement(&self.config.domain()));
             let message = Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }));
             self.broadcast(&message, None, out);
-            self.count_checkpoint(self.id, &SignedCheckpoint { checkpoint, signature }, out);
+            self.count_checkpoint(self.kernel.id, &SignedCheckpoint { checkpoint, signature }, out);
         }
         self.settle_checkpoint(out);
     }
@@ -188,11 +188,11 @@ impl<R: Rules> HotStuff<R> {
             Event::CheckpointStable { index: at.index, signers }.into()
         });
         let base = Base { index: at.index, term: self.term_of(at.view) };
-        let known = self.log.last_index();
-        self.log.compact(base);
-        self.persist.forget_after(known);
-        self.persist.snapshot(Arc::clone(&snapshot), base);
-        self.persist.stable(&proof);
+        let known = self.kernel.log.last_index();
+        self.kernel.log.compact(base);
+        self.kernel.persist.forget_after(known);
+        self.kernel.persist.snapshot(Arc::clone(&snapshot), base);
+        self.kernel.persist.stable(&proof);
         self.snapshots.stable = Some(proof);
         self.snapshots.latest = Some(snapshot);
         if at.view > self.root.view {

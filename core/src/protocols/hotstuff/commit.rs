@@ -14,21 +14,9 @@ use std::sync::Arc;
 
 use super::message::QuorumCertificate;
 use super::{Block, Committed, Effects, Event, HotStuff, Root};
-use crate::crypto::Hash256;
-use crate::protocol::{Applied, Outcome};
-use crate::replica::Reply;
+use crate::replica::kernel::Execution;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Term};
-
-/// A committed block whose entries are being applied.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Executing {
-    /// The last entry before its own.
-    after: LogIndex,
-    /// Its last entry.
-    through: LogIndex,
-    block: Hash256,
-}
 
 impl<R: Rules> HotStuff<R> {
     /// The block has the highest certificate: its grandparent may be committed by that.
@@ -53,7 +41,7 @@ impl<R: Rules> HotStuff<R> {
         if self.is_over() {
             // Of this instance nothing is wanted any more but the proof of its end.
             self.high = Arc::clone(certificate);
-            self.persist.changed();
+            self.kernel.persist.changed();
         }
     }
 
@@ -113,7 +101,7 @@ impl<R: Rules> HotStuff<R> {
             (last, blocks) = (block, blocks + 1);
         }
         self.progress_made();
-        self.persist.changed();
+        self.kernel.persist.changed();
         out.note(|| {
             let (view, block, index) = (last.view(), last.hash(), self.committed.index);
             Event::Committed { view, block, blocks, index }.into()
@@ -123,23 +111,25 @@ impl<R: Rules> HotStuff<R> {
 
     /// Puts a committed block's batch into the log.
     fn append(&mut self, block: &Arc<Block>, out: &mut Effects) {
-        let after = self.log.last_index();
-        let entries = block.batch().entries(after, self.term_of(block.view()));
-        for entry in &entries {
-            self.log.append(Arc::clone(entry));
-        }
+        let after = self.kernel.log.last_index();
+        let entries = self.kernel.append(block.batch(), block.view(), None);
         self.committed = self.committed.with(block);
         self.execute_changes(block, out);
-        out.check(self.log.last_index() == self.committed.index, "the log ends where the last committed block does");
-        if !entries.is_empty() {
-            self.executing.push_back(Executing { after, through: self.committed.index, block: block.hash() });
-            self.persist.append(entries);
-            if self.is_checkpoint(&self.committed) || self.is_end(&self.committed) {
-                self.snapshots.due.push_back(self.committed);
-            }
+        out.check(
+            self.kernel.log.last_index() == self.committed.index,
+            "the log ends where the last committed block does",
+        );
+        if entries > 0 {
+            self.await_application(after, self.committed, block);
         }
-        for bundle in block.batch().bundles() {
-            self.pool.executed(&bundle.hash());
+    }
+
+    /// Queues the replies and the checkpoint of a block whose entries follow `after`.
+    fn await_application(&mut self, after: LogIndex, at: Committed, block: &Block) {
+        let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
+        self.kernel.unanswered.push_back((after, execution));
+        if self.is_checkpoint(&at) || self.is_end(&at) {
+            self.snapshots.due.push_back(at);
         }
     }
 
@@ -154,7 +144,7 @@ impl<R: Rules> HotStuff<R> {
         let dead: Vec<_> = self.tree.iter().filter(is_dead).map(|block| block.hash()).collect();
         if !dead.is_empty() {
             self.tree.retain(|block| !dead.contains(&block.hash()));
-            self.persist.dropped(dead);
+            self.kernel.persist.dropped(dead);
         }
         if self.tree.len() <= self.config.settings.max_blocks as usize {
             return;
@@ -177,7 +167,7 @@ impl<R: Rules> HotStuff<R> {
         let forks: Vec<_> = self.tree.iter().filter(is_fork).map(|block| block.hash()).collect();
         if !forks.is_empty() {
             self.tree.retain(|block| !forks.contains(&block.hash()));
-            self.persist.dropped(forks);
+            self.kernel.persist.dropped(forks);
         }
     }
 
@@ -186,41 +176,16 @@ impl<R: Rules> HotStuff<R> {
         if self.sync.installing.is_some() || self.held {
             return; // The log speaks of the snapshot's state, which is not there yet.
         }
-        let through = self.persist.durable().min(self.log.last_index());
+        let through = self.kernel.persist.durable().min(self.kernel.log.last_index());
         while let Some(at) = self.snapshots.due.front().copied().filter(|at| at.index <= through) {
-            self.apply_through(at.index, out);
+            self.kernel.apply_through(at.index, out);
             if self.is_end(&at) && self.snapshots.is_busy() {
                 return; // This one has to be made, whatever is being made still.
             }
             self.snapshots.due.pop_front();
             self.snapshot_at(at, out);
         }
-        self.apply_through(through, out);
-    }
-
-    fn apply_through(&mut self, through: LogIndex, out: &mut Effects) {
-        if through > self.apply_asked {
-            out.apply(self.apply_asked.next(), through);
-            self.apply_asked = through;
-        }
-    }
-
-    /// The state machine has applied entries: each client is answered, by this replica for itself (PBFT §4.1).
-    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
-        self.last_applied = self.last_applied.max(through);
-        for Applied { index, client, number, result } in results {
-            while self.executing.pop_front_if(|block| block.through < index).is_some() {}
-            let Some(Executing { block, .. }) = self.executing.front().filter(|block| block.after < index) else {
-                continue;
-            };
-            let Some(signer) = &self.signer else { continue };
-            let (by, view, signature) = (self.id, self.view, crate::crypto::Signature([0; 64]));
-            let reply = Reply { by, view, client, number, index, batch: *block, result, signature };
-            let reply = reply.signed(self.config.cluster, &**signer);
-            self.pool.remember(reply.clone());
-            out.answer(client, number, Outcome::Replied(Box::new(reply)));
-        }
-        while self.executing.pop_front_if(|block| block.through <= through).is_some() {}
+        self.kernel.apply_through(through, out);
     }
 
     /// After a restart: which committed blocks the entries belong to that are to be applied again.
@@ -232,11 +197,8 @@ impl<R: Rules> HotStuff<R> {
             let after = at.index;
             at = at.with(block);
             self.look_for_end(at, block, |_| ());
-            if at.index > self.last_applied && !block.batch().is_null() {
-                self.executing.push_back(Executing { after, through: at.index, block: block.hash() });
-                if self.is_checkpoint(&at) || self.is_end(&at) {
-                    self.snapshots.due.push_back(at);
-                }
+            if at.index > self.kernel.applied && !block.batch().is_null() {
+                self.await_application(after, at, block);
             }
         }
     }

@@ -43,27 +43,27 @@ impl<R: Rules> Instance for HotStuff<R> {
     fn begin(_config: &Config<R>, _root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (before.log.iter().cloned().collect(), before.log.base(), before.snapshots.latest.as_ref()),
+            None => (
+                before.kernel.log.iter().cloned().collect(),
+                before.kernel.log.base(),
+                before.snapshots.latest.as_ref(),
+            ),
         };
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
 
     fn succeed(&mut self, before: &Self) {
-        self.persist = before.persist.clone();
+        self.kernel.persist = before.kernel.persist.clone();
         // The log may end sooner where the laboratory has switched off that what is ordered behind the end is void.
-        self.persist.forget_after(self.log.last_index());
-        self.last_applied = self.last_applied.max(before.last_applied);
-        self.apply_asked = self.apply_asked.max(before.apply_asked);
+        self.kernel.persist.forget_after(self.kernel.log.last_index());
+        self.kernel.applied = self.kernel.applied.max(before.kernel.applied);
+        self.kernel.apply_asked = self.kernel.apply_asked.max(before.kernel.apply_asked);
         self.accuser.succeed(&before.accuser);
-        self.expiry = before.expiry;
+        self.kernel.expiry = before.kernel.expiry;
     }
 
     fn issue(&mut self, is_done: bool) -> Ticket {
-        let ticket = self.persist.issue();
-        if is_done {
-            self.persist.complete(ticket);
-        }
-        ticket
+        self.kernel.persist.issue(is_done)
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
@@ -75,11 +75,11 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn waiting(&self) -> Vec<Arc<Bundle>> {
-        self.pool.waiting().cloned().collect()
+        self.kernel.pool.waiting().cloned().collect()
     }
 
     fn last_index(&self) -> LogIndex {
-        self.log.last_index()
+        self.kernel.log.last_index()
     }
 
     fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {

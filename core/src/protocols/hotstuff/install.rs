@@ -46,7 +46,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn begin_transfer(&mut self, now: Now, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
         let (index, bytes) = (proof.checkpoint.index, proof.checkpoint.bytes);
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = Transfer::new(proof, self.members.clone(), from, limit) else { return };
+        let Some(transfer) = Transfer::new(proof, self.kernel.members.clone(), from, limit) else { return };
         out.note(|| Event::TransferBegan { index, from, bytes }.into());
         self.sync.incoming = Some(Incoming { transfer, deadline: now.mono });
         self.ask_for_chunk(now, out);
@@ -118,21 +118,21 @@ impl<R: Rules> HotStuff<R> {
         let (base, log_time) = (snapshot.meta.base(), Some(snapshot.meta.log_time));
         let (index, sequence) = (base.index, proof.checkpoint.sequence);
         let snapshot = Arc::new(snapshot);
-        if self.log.last_index() > index {
-            self.persist.open().truncate = Some(index.next());
+        if self.kernel.log.last_index() > index {
+            self.kernel.persist.open().truncate = Some(index.next());
         }
-        self.log = Log::after(base, &[]);
+        self.kernel.log = Log::after(base, &[]);
         self.held = false;
         if !self.config.is_root(proof) {
             let view = self.view_of(base.term);
             self.committed = Committed { view, block: None, sequence, index, log_time };
             self.root = self.committed;
             self.tree = BlockTree::new(Root { view, block: None });
-            self.pool.clear();
+            self.kernel.pool.clear();
         }
-        self.executing.clear();
-        let ticket = self.persist.snapshot(Arc::clone(&snapshot), base);
-        self.persist.stable(proof);
+        self.kernel.unanswered.clear();
+        let ticket = self.kernel.persist.snapshot(Arc::clone(&snapshot), base);
+        self.kernel.persist.stable(proof);
         self.snapshots.installed(Arc::clone(proof), snapshot);
         self.sync.installing = Some((ticket, index));
         self.progress_made();
@@ -143,10 +143,10 @@ impl<R: Rules> HotStuff<R> {
     /// A snapshot that was taken in is durable: the state is restored from it, and blocks after it come next.
     pub(super) fn restore_if_durable(&mut self, now: Now, out: &mut Effects) {
         if let Some((ticket, index)) = self.sync.installing
-            && self.persist.is_complete(ticket)
+            && self.kernel.persist.is_complete(ticket)
         {
             self.sync.installing = None;
-            self.apply_asked = index;
+            self.kernel.apply_asked = index;
             out.restore(index);
             self.resume_fetch(now, out);
         }

@@ -32,7 +32,7 @@ use crate::few;
 use crate::membership::Membership;
 use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
-use crate::replica::epoch::change::{self, Nonsense};
+use crate::replica::epoch::change::Nonsense;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Span, Term};
 
@@ -74,9 +74,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Who votes after this block, where it is one that ends the instance.
     pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(Nonsense)) -> Option<Membership> {
-        let by_anybody = !self.on(Rule::EpochChangeByOperatorOnly);
-        let bundles = block.batch().bundles().iter().map(|bundle| &**bundle);
-        change::first(bundles, self.config.configuration, &self.members, by_anybody, void)
+        self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
     }
 
     /// A block is executed: it may be the end.
@@ -137,7 +135,7 @@ impl<R: Rules> HotStuff<R> {
     /// Whether it waits for the state that the instance begins with, and can ask for it.
     pub(super) fn lacks_root(&self) -> bool {
         let is_idle = self.sync.incoming.is_none() && self.sync.installing.is_none() && !self.sync.is_hopeless;
-        self.held && self.quorum.is_voter(self.id) && is_idle
+        self.held && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
     /// Whether this one may have the state that it lacks: it has signed it.
@@ -155,7 +153,7 @@ impl<R: Rules> HotStuff<R> {
         if !self.lacks_root() {
             return;
         }
-        let from = self.sources().iter().copied().find(|source| *source != self.id);
+        let from = self.sources().iter().copied().find(|source| *source != self.kernel.id);
         if let Some((root, from)) = self.config.root.clone().zip(from) {
             self.begin_transfer(now, from, (*root.stable).clone(), out);
         }
@@ -165,7 +163,7 @@ impl<R: Rules> HotStuff<R> {
     /// Who may have the state of this checkpoint: the voters, and of the one that it begins with those who have signed it.
     pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
         let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
-        let sources = few::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.id));
+        let sources = few::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
         sources.iter().copied().find(|node| *node > after).or_else(|| sources.first().copied())
     }
 

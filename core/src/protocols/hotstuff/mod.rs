@@ -69,40 +69,36 @@ pub use status::{BlockStatus, Replica};
 
 use block_tree::{BlockTree, Root};
 use checkpoints::Snapshots;
-use commit::Executing;
 use instance::End;
 use litemap::LiteMap;
 use pacemaker::Pacemaker;
-use persist::Persist;
 use sync::Sync;
 
-use crate::crypto::{Claim, Hash256, Signer};
+use crate::crypto::{Claim, Hash256};
 use crate::few;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadHow};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Accuser;
+use crate::replica::kernel::{Kernel, refuse_unsigned};
 pub use crate::replica::signed::hotstuff::{BlockId, Header};
-use crate::replica::{Bundle, Note, Pool};
+use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::Base;
-use crate::storage::{DiskImage, Format};
-use crate::types::{LogIndex, Mono, NodeId, Now, Term, Ticket, Wall};
+use crate::storage::DiskImage;
+use crate::types::{Mono, NodeId, Now, Term, Ticket};
 
 type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
 /// One HotStuff replica.
 #[derive(Clone, Debug)]
 pub struct HotStuff<R: Rules = AllOn> {
-    id: NodeId,
+    kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    members: Membership,
     quorum: Byzantine,
     /// The hash of the block before all others.
     first: Hash256,
-    /// `None` where it has no vote, or its key is not here: it says nothing.
-    signer: Option<Arc<dyn Signer>>,
     /// The current view: the one after that of its highest certificate or timeout certificate.
     view: Term,
     promises: Promises,
@@ -115,13 +111,6 @@ pub struct HotStuff<R: Rules = AllOn> {
     newest: Arc<QuorumCertificate>,
     entered_by: Option<Arc<TimeoutCertificate>>,
     tree: BlockTree,
-    log: Log,
-    /// Handed to the executor for application.
-    apply_asked: LogIndex,
-    last_applied: LogIndex,
-    /// Committed blocks whose entries are not applied yet.
-    executing: VecDeque<Executing>,
-    pool: Pool,
     /// The newest vote of each voter.
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
@@ -130,14 +119,11 @@ pub struct HotStuff<R: Rules = AllOn> {
     held: bool,
     end: Option<End>,
     snapshots: Snapshots,
-    persist: Persist,
     /// The views of the certificate and the timeout certificate that the last write spoke of.
     written: (Term, Term),
     /// Own votes and timeouts that count once they are durable.
     own: VecDeque<(Ticket, Own)>,
     store_lost: bool,
-    /// Nothing in the state machine expires before this log time.
-    expiry: Option<Wall>,
     started: Mono,
     accuser: Accuser,
 }
@@ -176,7 +162,6 @@ impl<R: Rules> Protocol for HotStuff<R> {
         }
         let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
         let signer = config.signers.signer(node).filter(|_| quorum.is_voter(node));
-        let log = Log::after(image.base, &image.log);
         let mut tree = BlockTree::new(Root { view: root.view, block: root.block });
         let mut blocks: Vec<_> = image.hard.blocks.iter().collect();
         few::sort(&mut blocks, |a, b| a.view() < b.view());
@@ -187,11 +172,9 @@ impl<R: Rules> Protocol for HotStuff<R> {
         let stable = image.hard.stable.clone().or_else(|| Some(Arc::clone(&config.root.as_ref()?.stable)));
         let view = high.view.max(entered_by.as_ref().map_or(Term(0), |proof| proof.view)).next();
         let mut replica = Self {
-            id: node,
+            kernel: Kernel::recover(node, config.domain(), members, signer, config.settings.pool, image),
             quorum,
-            members,
             first,
-            signer,
             view,
             promises,
             committed,
@@ -200,10 +183,6 @@ impl<R: Rules> Protocol for HotStuff<R> {
             high,
             entered_by,
             tree,
-            apply_asked: restored.index,
-            last_applied: restored.index,
-            executing: VecDeque::new(),
-            pool: Pool::new(config.settings.pool),
             votes: LiteMap::new(),
             pacemaker: Pacemaker::default(),
             sync: Sync::default(),
@@ -214,15 +193,12 @@ impl<R: Rules> Protocol for HotStuff<R> {
             } else {
                 Snapshots::recovered(stable, image.snapshot.clone())
             },
-            persist: Persist::new(image.incarnation, log.last_index()),
             written: (Term(0), Term(0)),
             own: VecDeque::new(),
-            store_lost: image.format.is_none() || (log.base().index > restored.index && !held),
-            expiry: None,
+            store_lost: image.format.is_none() || (image.base.index > restored.index && !held),
             started: now.mono,
             accuser: accuse::accuser(config, node),
             config: Arc::new(config.clone()),
-            log,
         };
         // A block may name the root that a snapshot did not.
         replica.name_root();
@@ -239,27 +215,23 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             // Whoever has no vote orders nothing.
-            Input::Requests(_) if !self.quorum.is_voter(self.id) => {}
-            Input::Requests(bundles) => self.pool.take_in(now.mono, bundles, out),
-            Input::Written(ticket) => self.persist.complete(ticket),
-            Input::Applied { through, results } => self.on_applied(through, results, out),
+            Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
+            Input::Requests(bundles) => self.kernel.pool.take_in(now.mono, bundles, out),
+            Input::Written(ticket) => self.kernel.persist.complete(ticket),
+            Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
             Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(index, digest, data, out),
             // Snapshots are made where all replicas make them, and of the whole.
             Input::TakeSnapshot | Input::Projected { .. } => {}
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only what clients have signed is ordered.
-            Input::Propose(proposals) => {
-                for proposal in proposals {
-                    out.answer(proposal.client, proposal.number, Outcome::NotLeader { leader: None });
-                }
-            }
+            Input::Propose(_) => refuse_unsigned(&input, out),
             // Nobody can prove alone that its state is the newest: a read that must be goes through the log.
             Input::Read(requests) => {
                 for request in requests {
                     if request.how == ReadHow::Stale {
-                        out.read(request, self.last_applied, ReadHow::Stale);
+                        out.read(request, self.kernel.applied, ReadHow::Stale);
                     } else {
                         out.answer(request.client, request.number, Outcome::NotLeader { leader: None });
                     }
@@ -275,8 +247,8 @@ impl<R: Rules> Protocol for HotStuff<R> {
         if self.store_lost {
             return None;
         }
-        let in_log = self.persist.durable().min(self.log.last_index());
-        let owes = self.apply_asked < in_log && self.sync.installing.is_none() && !self.held;
+        let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
+        let owes = self.kernel.apply_asked < in_log && self.sync.installing.is_none() && !self.held;
         let start = (owes || self.lacks_root()).then_some(self.started);
         let own = [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline()];
         own.into_iter().chain([self.accuser.deadline()]).flatten().min()
@@ -299,7 +271,7 @@ impl<R: Rules> HotStuff<R> {
     /// Who it is.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.id
+        self.kernel.id
     }
 
     /// Its current view.
@@ -317,29 +289,13 @@ impl<R: Rules> HotStuff<R> {
     /// Its log: all of it is committed.
     #[must_use]
     pub fn log(&self) -> &Log {
-        &self.log
+        &self.kernel.log
     }
 
     /// The blocks of its tree, in no order that means anything.
     #[must_use]
     pub fn blocks(&self) -> Vec<Arc<Block>> {
         self.tree.iter().cloned().collect()
-    }
-
-    /// What a store would hold, for a replica that has none: it starts from this again as from a store.
-    #[must_use]
-    pub fn image(&self, format: Arc<Format>) -> DiskImage<HardState> {
-        let mut hard = self.hard_state();
-        hard.stable = self.snapshots.stable.clone();
-        hard.blocks = self.tree.iter().cloned().collect();
-        DiskImage {
-            format: Some(format),
-            incarnation: self.persist.incarnation(),
-            hard,
-            log: self.log.iter().cloned().collect(),
-            base: self.log.base(),
-            snapshot: self.snapshots.latest.clone(),
-        }
     }
 
     fn on(&self, rule: Rule) -> bool {
@@ -351,12 +307,12 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn leads(&self, view: Term) -> bool {
-        self.leader(view) == Some(self.id)
+        self.leader(view) == Some(self.kernel.id)
     }
 
     /// All voters but this one.
     fn peers(&self) -> impl Iterator<Item = NodeId> {
-        self.quorum.voters().iter().copied().filter(|voter| *voter != self.id)
+        self.quorum.voters().iter().copied().filter(|voter| *voter != self.kernel.id)
     }
 
     fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
@@ -384,11 +340,11 @@ impl<R: Rules> HotStuff<R> {
                 return self.apply_ready(out);
             }
             if let Some(ticket) = written {
-                self.persist.complete(ticket);
+                self.kernel.persist.complete(ticket);
             }
             self.apply_ready(out);
             if self.sync.installing.is_none() {
-                self.last_applied = self.last_applied.max(self.apply_asked);
+                self.kernel.applied = self.kernel.applied.max(self.kernel.apply_asked);
             }
             if written.is_none() {
                 return;

@@ -90,7 +90,7 @@ impl<R: Rules> HotStuff<R> {
     /// The timer runs while something is wanted.
     pub(super) fn tend_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
-        let wanted = self.wants_progress(now) && self.quorum.is_voter(self.id);
+        let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
         if !wanted {
             self.pacemaker.timer = None;
         } else if self.pacemaker.timer.is_none() {
@@ -135,10 +135,10 @@ impl<R: Rules> HotStuff<R> {
         }
         if self.promises.voted < view {
             self.promises.voted = view;
-            self.persist.changed();
+            self.kernel.persist.changed();
         }
         let Some(timeout) = self.timeout() else { return };
-        let after = self.persist.promise();
+        let after = self.kernel.persist.promise();
         self.broadcast(&Message::Timeout(Box::new(timeout.clone())), after, out);
         if !self.on(Rule::HotStuffTimeoutCertificates) {
             self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
@@ -146,7 +146,7 @@ impl<R: Rules> HotStuff<R> {
         } else if let Some(ticket) = after {
             self.own.push_back((ticket, Own::Timeout(Box::new(timeout))));
         } else {
-            self.count_timeout(now, self.id, timeout, out);
+            self.count_timeout(now, self.kernel.id, timeout, out);
         }
     }
 
@@ -157,7 +157,7 @@ impl<R: Rules> HotStuff<R> {
             Some((given_up, of, signature)) if (given_up, of) == (view, high.view) => signature,
             Some(_) | None => {
                 let statement = message::timeout_statement(&self.config.domain(), view, high.view);
-                self.signer.as_ref()?.sign(&statement)
+                self.kernel.signer.as_ref()?.sign(&statement)
             }
         };
         self.pacemaker.signed = Some((view, high.view, signature));
@@ -188,7 +188,7 @@ impl<R: Rules> HotStuff<R> {
         }
         if again && self.pacemaker.has_given_up(self.view) && self.may_answer(now, from) {
             // It may have missed ours.
-            let after = self.persist.promise();
+            let after = self.kernel.persist.promise();
             if let Some(own) = self.timeout() {
                 out.send(from, Message::Timeout(Box::new(own)), after);
             }
@@ -254,7 +254,7 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         self.entered_by = Some(Arc::clone(proof));
-        self.persist.changed();
+        self.kernel.persist.changed();
         self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
         self.enter_view(now, proof.view.next(), ViewReason::TimeoutCertificate, out);
     }

@@ -50,7 +50,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Ends the step's write, where there is one. Certificates go along where they are new.
     pub(super) fn flush(&mut self, out: &mut Effects) -> Option<Ticket> {
-        if !self.persist.is_open() {
+        if !self.kernel.persist.is_open() {
             return None;
         }
         let mut state = self.hard_state();
@@ -58,23 +58,23 @@ impl<R: Rules> HotStuff<R> {
         let known = std::mem::replace(&mut self.written, (self.high.view, entered));
         state.high = state.high.filter(|high| high.view != known.0);
         state.entered_by = state.entered_by.filter(|proof| proof.view != known.1);
-        let last = self.log.last_index();
+        let last = self.kernel.log.last_index();
         let whole = |hard: &mut HardState| {
             let (blocks, dropped) = (std::mem::take(&mut hard.blocks), std::mem::take(&mut hard.dropped));
             *hard = HardState { blocks, dropped, stable: hard.stable.take(), ..state };
         };
-        self.persist.flush(whole, last, out)
+        self.kernel.persist.flush(whole, last, out)
     }
 
     /// Counts own votes and timeouts that are durable.
     pub(super) fn count_own(&mut self, now: Now, out: &mut Effects) {
         while let Some((ticket, _)) = self.own.front()
-            && (self.persist.is_complete(*ticket) || !self.on(Rule::HotStuffPersistBeforeVote))
+            && (self.kernel.persist.is_complete(*ticket) || !self.on(Rule::HotStuffPersistBeforeVote))
             && let Some((_, own)) = self.own.pop_front()
         {
             match own {
-                Own::Vote(vote) => self.count_vote(now, self.id, vote, false, out),
-                Own::Timeout(timeout) => self.count_timeout(now, self.id, *timeout, out),
+                Own::Vote(vote) => self.count_vote(now, self.kernel.id, vote, false, out),
+                Own::Timeout(timeout) => self.count_timeout(now, self.kernel.id, *timeout, out),
             }
         }
     }

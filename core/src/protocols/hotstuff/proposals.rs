@@ -21,18 +21,18 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn wants_more(&self, now: Now) -> bool {
-        !self.pool.is_empty() || self.tree.has_untold() || self.tick_is_due(now)
+        !self.kernel.pool.is_empty() || self.tree.has_untold() || self.tick_is_due(now)
     }
 
     /// Whether something has expired by this replica's clock and no entry says so yet: log time has to pass.
     fn tick_is_due(&self, now: Now) -> bool {
         let previous = self.committed.log_time.unwrap_or_default();
-        self.expiry.is_some_and(|at| previous < at && at <= now.wall)
+        self.kernel.expiry.is_some_and(|at| previous < at && at <= now.wall)
     }
 
     /// When that will be, where it is not yet.
     pub(super) fn next_expiry(&self, now: Now) -> Option<Mono> {
-        let at = self.expiry.filter(|at| *at > now.wall)?;
+        let at = self.kernel.expiry.filter(|at| *at > now.wall)?;
         Some(now.mono + (at - now.wall))
     }
 
@@ -51,7 +51,7 @@ impl<R: Rules> HotStuff<R> {
             // The certificate that others have told of is on its way.
             Some(_) | None => return,
         };
-        let Some(signer) = self.signer.clone() else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return };
         let block = Arc::new(Block::new(view, Arc::clone(&self.high), self.next_batch(now)));
         let statement = message::proposal_statement(&self.config.domain(), view, &block.hash());
         let signature = signer.sign(&statement);
@@ -62,7 +62,7 @@ impl<R: Rules> HotStuff<R> {
         self.promises.proposed = view;
         self.keep(&block);
         self.tell(&block);
-        let ticket = self.persist.changed();
+        let ticket = self.kernel.persist.changed();
         let proposal = Arc::new(Proposal { block: Arc::clone(&block), entered_by, signature });
         self.broadcast(&Message::Proposal(proposal), Some(ticket), out);
         self.vote(&block, out);
@@ -70,14 +70,14 @@ impl<R: Rules> HotStuff<R> {
 
     /// What waits and is not in a block that the next one follows.
     fn next_batch(&mut self, now: Now) -> Batch {
-        self.pool.undo_all();
+        self.kernel.pool.undo_all();
         let (mut previous, mut length, mut ends) = (None, 0, false);
         for block in self.tree.chain(self.high.block).take_while(|block| block.view() > self.committed.view) {
             previous = previous.or(block.batch().log_time());
             length += 1;
             ends |= self.changed_by(block, |_| ()).is_some();
             for bundle in block.batch().bundles() {
-                self.pool.mark(&bundle.hash());
+                self.kernel.pool.mark(&bundle.hash());
             }
         }
         let settings = &self.config.settings;
@@ -86,7 +86,7 @@ impl<R: Rules> HotStuff<R> {
         if length > settings.max_blocks / 2 || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
-        let bundles = self.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
+        let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
         // Empty blocks that are not committed yet are always there; a time among them is the tick, or will do as well.
         let passes = previous.is_some();
         let previous = previous.or(self.committed.log_time);
@@ -103,7 +103,7 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         if self.tree.insert(block) {
-            self.persist.block(block);
+            self.kernel.persist.block(block);
             self.name_root();
             if self.tree.len() > self.config.settings.max_blocks as usize {
                 self.drop_forks();

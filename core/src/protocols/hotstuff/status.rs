@@ -52,7 +52,7 @@ impl<R: Rules> HotStuff<R> {
     /// What it does in its view.
     #[must_use]
     pub fn role(&self) -> Role {
-        match (self.store_lost || !self.quorum.is_voter(self.id), self.leads(self.view)) {
+        match (self.store_lost || !self.quorum.is_voter(self.kernel.id), self.leads(self.view)) {
             (true, _) => Role::Learner,
             (false, true) => Role::Leader,
             (false, false) => Role::Follower,
@@ -71,9 +71,9 @@ impl<R: Rules> HotStuff<R> {
             term: self.term(),
             voted_for: None,
             leader: self.leader(self.view),
-            commit: if self.held { self.last_applied } else { self.committed.index },
-            applied: self.last_applied,
-            durable: self.persist.durable(),
+            commit: if self.held { self.kernel.applied } else { self.committed.index },
+            applied: self.kernel.applied,
+            durable: self.kernel.persist.durable(),
             timer: self.pacemaker.timer,
             votes: self.voters_in(self.view).map(|voter| (voter, true)).collect(),
             progress: Vec::new(),

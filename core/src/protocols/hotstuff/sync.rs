@@ -98,7 +98,7 @@ impl<R: Rules> HotStuff<R> {
         if self.is_full() {
             return;
         }
-        let peer = from.filter(|from| *from != self.id).or_else(|| self.peers().next());
+        let peer = from.filter(|from| *from != self.kernel.id).or_else(|| self.peers().next());
         let Some(peer) = peer else { return };
         if let Some(fetching) = &self.sync.fetching {
             let latest = self.sync.next.as_ref().map_or(fetching.target.view, |(next, _)| next.view);

@@ -129,7 +129,7 @@ impl<R: Rules> HotStuff<R> {
     /// Why this message is ignored, whatever its signatures are worth. What is refused once is refused for ever.
     fn refuses(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
         let gives_state = matches!(message, Message::Chunk(_)) && self.gives_root(from);
-        if from == self.id || !(self.quorum.is_voter(from) || gives_state) {
+        if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
             return Some(IgnoreReason::NotAVoter);
         }
         match message {

@@ -22,7 +22,7 @@ impl<R: Rules> HotStuff<R> {
         let (view, hash) = (block.view(), block.hash());
         self.promises.voted = self.promises.voted.max(view);
         self.promises.vote = Some(BlockId { view, block: hash });
-        let ticket = self.persist.changed();
+        let ticket = self.kernel.persist.changed();
         out.note(|| {
             let (justify, lock) = (block.justify().view, self.promises.lock.view);
             Event::Voted { view, block: hash, justify, lock }.into()
@@ -31,7 +31,7 @@ impl<R: Rules> HotStuff<R> {
         let Some(leader) = self.leader(view) else { return };
         // It counts here too: timeouts may bring the others.
         self.own.push_back((ticket, Own::Vote(vote)));
-        if leader != self.id {
+        if leader != self.kernel.id {
             let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(ticket);
             out.send(leader, Message::Vote(vote), after);
         }
@@ -45,7 +45,7 @@ impl<R: Rules> HotStuff<R> {
         }
         let names_view = self.on(Rule::HotStuffCertificateNamesView);
         let statement = message::vote_statement(&self.config.domain(), view, &block, names_view);
-        let vote = Vote { view, block, signature: self.signer.as_ref()?.sign(&statement) };
+        let vote = Vote { view, block, signature: self.kernel.signer.as_ref()?.sign(&statement) };
         self.pacemaker.last_vote = Some(vote);
         Some(vote)
     }
@@ -82,7 +82,7 @@ impl<R: Rules> HotStuff<R> {
         self.learn_certificate(now, &formed, Some(voter), out);
         if self.leads(view)
             && let Some(next) = self.leader(view.next())
-            && next != self.id
+            && next != self.kernel.id
         {
             out.send(next, Message::Certificate(formed), None);
         }
@@ -113,7 +113,7 @@ impl<R: Rules> HotStuff<R> {
         }
         let is_of_view = |block: &Arc<Block>| block.view() == view;
         if !self.tree.get(&hash).is_none_or(is_of_view) && self.on(Rule::HotStuffCertificateNamesView) {
-            Self::ignore(from.unwrap_or(self.id), IgnoreReason::CertificateOfAnotherView, out);
+            Self::ignore(from.unwrap_or(self.kernel.id), IgnoreReason::CertificateOfAnotherView, out);
             return false;
         }
         if view > self.newest.view {
@@ -128,7 +128,7 @@ impl<R: Rules> HotStuff<R> {
             return false;
         };
         self.high = Arc::clone(certificate);
-        self.persist.changed();
+        self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block: hash }.into());
         if self.promises.lock_parent_of(&block) {
             let BlockId { view, block } = self.promises.lock;
@@ -170,7 +170,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.name_root();
         self.high = Arc::clone(certificate);
-        self.persist.changed();
+        self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block }.into());
         self.enter_view(now, view.next(), ViewReason::Certificate, out);
         true

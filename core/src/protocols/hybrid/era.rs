@@ -171,9 +171,6 @@ impl<R: Rules> Hybrid<R> {
     /// is not behind the state, but where the laboratory has switched off that what is ordered after the end is void.
     fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
         let ticket = self.issue(out);
-        if out.is_in_memory() {
-            return;
-        }
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());

@@ -38,8 +38,6 @@ pub(crate) mod rules;
 mod status;
 mod switch;
 #[cfg(test)]
-pub(crate) mod testing;
-#[cfg(test)]
 mod tests;
 pub mod threat;
 mod verify;
@@ -61,6 +59,7 @@ use crate::protocols::pbft::{self, Pbft};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::change;
 use crate::replica::evidence::Accuser;
+use crate::replica::kernel::Pace;
 use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::{Base, Snapshot};
@@ -69,7 +68,7 @@ use crate::types::{Incarnation, Mono, NodeId, Now, Ticket, Wall};
 use era::Ahead;
 use history::Stop;
 use relay::{Part, Tickets};
-use rounds::{Pace, Rounds, Sealed};
+use rounds::{Rounds, Sealed};
 use threat::Monitor;
 
 type Effects = protocol::Effects<Message, HardState, Note<PartEvent>>;

@@ -91,9 +91,6 @@ impl<R: Rules> Hybrid<R> {
         store: impl Fn(&mut HardState, H),
         out: &mut Effects,
     ) {
-        for mail in inner.mail().drain(..) {
-            self.tell(mail.to, wrap(mail.message), None, out);
-        }
         for effect in inner.as_slice() {
             if let Effect::Write(write) = effect {
                 let outer = self.tickets.issue().sequence;
@@ -155,9 +152,6 @@ impl<R: Rules> Hybrid<R> {
     /// Writes how far it is.
     pub(super) fn write_numbers(&mut self, out: &mut Effects) {
         let ticket = self.issue(out);
-        if out.is_in_memory() {
-            return;
-        }
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
         let append = Default::default();
         out.write(|| Write { ticket, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });

@@ -18,7 +18,7 @@ use super::{Effects, Pbft, Prepared};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;
-use crate::types::{Mono, NodeId, Now, Sequence, Span};
+use crate::types::{NodeId, Now, Sequence, Span};
 
 /// Most sequence numbers that one answer speaks of.
 const PER_ANSWER: usize = 32;
@@ -32,31 +32,12 @@ const ANEW_AFTER: u64 = 3;
 /// Up to so many voters everybody answers; in larger clusters they take turns.
 const ALL_ANSWER: usize = 7;
 
-/// When each peer was answered last.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Pace(Vec<Option<Mono>>);
-
-impl Pace {
-    /// Whether the voter at this place may be answered now; then it was.
-    fn may(&mut self, place: usize, voters: usize, now: Now, pause: Span) -> bool {
-        if self.0.is_empty() {
-            self.0.resize(voters, None);
-        }
-        let Some(last) = self.0.get_mut(place) else { return false };
-        let may = last.is_none_or(|last| now.mono - last >= pause);
-        if may {
-            *last = Some(now.mono);
-        }
-        may
-    }
-}
-
 impl<R: Rules> Pbft<R> {
     /// Whether something should happen here that depends on others.
     pub(super) fn waits(&self) -> bool {
-        let behind = self.executed < self.low() || self.transfer.is_some();
+        let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
-        self.changing || behind || !self.pool.is_empty() || unfinished()
+        self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
     }
 
     /// Says where it stands, and asks for the rest of what it waits for.
@@ -79,8 +60,8 @@ impl<R: Rules> Pbft<R> {
         };
         self.broadcast(&Message::Standing(Box::new(standing)), None, out);
         if self.changing {
-            if let Some(change) = self.view_changes.by(self.id, self.view).cloned() {
-                self.broadcast(&Message::ViewChange(change), self.persist.promise(), out);
+            if let Some(change) = self.view_changes.by(self.kernel.id, self.view).cloned() {
+                self.broadcast(&Message::ViewChange(change), self.kernel.persist.promise(), out);
             }
         } else {
             self.ask_for_bodies(out);
@@ -103,12 +84,14 @@ impl<R: Rules> Pbft<R> {
     /// may have been executed before this replica's memory begins: then it asks for them to be ordered anew.
     fn relay_again(&self, out: &mut Effects) {
         let anew = self.timers.rounds >= ANEW_AFTER;
-        self.relay(self.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), anew, out);
+        self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), anew, out);
     }
 
     /// Passes requests on to the primary, where that is another replica (§4.1).
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, anew: bool, out: &mut Effects) {
-        let Some(primary) = self.primary().filter(|primary| *primary != self.id && !self.changing) else { return };
+        let Some(primary) = self.primary().filter(|primary| *primary != self.kernel.id && !self.changing) else {
+            return;
+        };
         if !bundles.is_empty() {
             out.note(|| Event::RequestsRelayed { primary, bundles: bundles.len() as u64 }.into());
             out.send(primary, Message::Requests(Relayed { bundles, anew }), None);
@@ -127,7 +110,7 @@ impl<R: Rules> Pbft<R> {
             return;
         }
         missing.truncate(PER_ANSWER);
-        let others = |voter: &NodeId| *voter != self.id;
+        let others = |voter: &NodeId| *voter != self.kernel.id;
         let whom: Vec<NodeId> = match prepared {
             Some(prepared) => {
                 prepared.certificate.voters().filter(others).take(self.quorum.one_honest() as usize).collect()
@@ -141,7 +124,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Whether it is this replica's turn to answer one that asks.
     fn answers(&mut self, now: Now, from: NodeId, round: u64) -> bool {
-        let (Some(own), Some(place)) = (self.place_of(self.id), self.place_of(from)) else { return false };
+        let (Some(own), Some(place)) = (self.place_of(self.kernel.id), self.place_of(from)) else { return false };
         let voters = self.quorum.voters().len();
         let turn = ((own + voters - place) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
         let mine = voters <= ALL_ANSWER || turn < u64::from(self.quorum.one_honest()) + 1;
@@ -158,17 +141,17 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, Ignored::Malformed, out);
         }
         if executed > self.executed || view > self.view || stable > self.low() {
-            self.timers.hurry(now, &self.config.settings);
+            self.timers.hurry(now);
         }
         if !self.answers(now, from, standing.round) {
             return self.ignore(from, Ignored::NotNeeded, out);
         }
         if view < self.view || (view == self.view && changing) {
-            let own = self.view_changes.by(self.id, self.view).cloned().map(Message::ViewChange);
+            let own = self.view_changes.by(self.kernel.id, self.view).cloned().map(Message::ViewChange);
             let began = self.new_view.clone().filter(|began| began.view == self.view).map(Message::NewView);
             let news = if self.changing { own } else { began };
             if let Some(message) = news {
-                out.send(from, message, self.persist.promise());
+                out.send(from, message, self.kernel.persist.promise());
             }
         }
         let next = executed.next();
@@ -183,8 +166,8 @@ impl<R: Rules> Pbft<R> {
 
     /// Sends what a peer lacks of each sequence number after those that it has executed.
     fn send_missing(&self, to: NodeId, standing: &Standing, active: bool, out: &mut Effects) {
-        let Some(place) = self.place_of(self.id) else { return };
-        let after = self.persist.promise();
+        let Some(place) = self.place_of(self.kernel.id) else { return };
+        let after = self.kernel.persist.promise();
         let mut bytes = 0;
         let first = standing.executed;
         let row = self.slots.following(first).take(PER_ANSWER);
@@ -242,7 +225,7 @@ impl<R: Rules> Pbft<R> {
         slot.hard.decided = Some(Arc::clone(decided));
         slot.hard.drop_unused();
         if awaited && sequence > self.low() {
-            self.persist.slot(sequence).keep(Arc::clone(value));
+            self.kernel.persist.slot(sequence).keep(Arc::clone(value));
         }
         out.note(|| Event::CaughtUp { sequence, from }.into());
     }

@@ -21,113 +21,36 @@ use super::{Effects, Pbft};
 use crate::crypto::Signature;
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::snapshot::{Snapshot, SnapshotMeta};
-use crate::types::{Digest, LogIndex, NodeId, Now, Sequence, Wall};
-
-/// How many stable snapshots are kept for others: one may be on its way to them when the next becomes stable.
-const SERVED: usize = 2;
-
-/// A snapshot of a checkpoint.
-#[derive(Clone, Debug)]
-pub(super) struct Made {
-    pub(super) checkpoint: Checkpoint,
-    pub(super) snapshot: Arc<Snapshot>,
-}
-
-/// A replica's own checkpoints.
-#[derive(Clone, Debug)]
-pub(super) struct Snapshots {
-    /// What the executor makes.
-    making: Option<(Sequence, LogIndex)>,
-    /// Made, and not stable yet.
-    made: Vec<Made>,
-    /// Stable, the newest last.
-    pub(super) served: Vec<Made>,
-    /// Log time of the last entry before the log; `None` where nothing stands before it.
-    pub(super) before: Option<Wall>,
-}
-
-impl Snapshots {
-    pub(super) fn after(before: Option<Wall>) -> Self {
-        Self { making: None, made: Vec::new(), served: Vec::new(), before }
-    }
-
-    /// The newest stable one.
-    pub(super) fn newest(&self) -> Option<&Arc<Snapshot>> {
-        self.served.last().map(|made| &made.snapshot)
-    }
-
-    /// The snapshot of this checkpoint, stable or not.
-    pub(super) fn made(&self, sequence: Sequence) -> Option<&Made> {
-        self.made.iter().chain(&self.served).find(|made| made.checkpoint.sequence == sequence)
-    }
-
-    fn has(&self, sequence: Sequence) -> bool {
-        self.made(sequence).is_some()
-    }
-}
+use crate::snapshot::Snapshot;
+use crate::types::{Digest, LogIndex, NodeId, Now};
 
 impl<R: Rules> Pbft<R> {
     /// The newest stable snapshot of this replica, durable or on its way to the disk.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
-    /// Whether the state after this number is a checkpoint that is still of use.
-    pub(super) fn wants_snapshot(&self, sequence: Sequence) -> bool {
-        let wanted = self.is_checkpoint(sequence) || self.ended() == Some(sequence);
-        wanted && sequence >= self.low() && !self.snapshots.has(sequence)
-    }
-
-    /// Whether this number has its checkpoint in any instance.
-    fn is_checkpoint(&self, sequence: Sequence) -> bool {
-        sequence.0.is_multiple_of(u64::from(self.config.settings.checkpoint_interval))
-    }
-
-    /// Asks for the state as it is now. Returns false where another one is being made.
-    pub(super) fn take_snapshot(&mut self, sequence: Sequence, index: LogIndex, out: &mut Effects) -> bool {
-        if self.snapshots.making.is_some() {
-            return self.snapshots.making == Some((sequence, index));
-        }
-        self.snapshots.making = Some((sequence, index));
-        out.snapshot(index);
-        true
-    }
-
-    pub(super) fn on_snapshot_taken(
-        &mut self,
-        now: Now,
-        index: LogIndex,
-        digest: Digest,
-        data: Bytes,
-        out: &mut Effects,
-    ) {
-        let Some((sequence, _)) = self.snapshots.making.take_if(|(_, made)| *made == index) else { return };
-        if sequence < self.low() || self.snapshots.has(sequence) {
-            return;
-        }
-        let Some(term) = self.log.term_at(index) else { return };
-        let before = self.snapshots.before;
-        let log_time = self.log.get(index).map(|entry| entry.log_time).or(before).unwrap_or_default();
-        let is_end = self.ended() == Some(sequence);
-        let membership = self.successors.clone().filter(|_| is_end).unwrap_or_else(|| self.members.clone());
-        let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
-        let snapshot = Arc::new(Snapshot { meta, data });
-        let checkpoint = Checkpoint::of(sequence, &snapshot);
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: (LogIndex, Digest, Bytes), out: &mut Effects) {
+        let (low, end) = (self.low(), self.ended.zip(self.successors.as_ref()));
+        let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
+        let checkpoint @ Checkpoint { sequence, index, .. } = made.checkpoint;
         out.note(|| Event::CheckpointTaken { sequence, index, snapshot: checkpoint.snapshot }.into());
-        let made = Made { checkpoint, snapshot };
         if sequence == self.low() {
-            return self.keep(made, out);
+            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
-        self.snapshots.made.push(made);
+        self.snapshots.pending.push(made);
         // Where it ends no checkpoint is proven in this instance: whoever took the state from that, without the value,
         // would not know that it is the last, and would execute what is void.
-        let is_last = is_end && (self.is_over() || self.successors.is_some());
-        let Some(signer) = self.signer.as_ref().filter(|_| self.is_checkpoint(sequence) && !is_last) else { return };
-        let signature = signer.sign(&checkpoint.statement(&self.domain));
+        let is_last = self.ended == Some(sequence) && (self.is_over() || self.successors.is_some());
+        let Some(signer) = self.kernel.signer.as_ref().filter(|_| self.snapshots.is_checkpoint(sequence) && !is_last)
+        else {
+            return;
+        };
+        let signature = signer.sign(&checkpoint.statement(&self.kernel.domain));
         self.broadcast(&Message::Checkpoint(Box::new((checkpoint, signature))), None, out);
-        self.count_checkpoint(now, self.id, checkpoint, signature, out);
+        self.count_checkpoint(now, self.kernel.id, checkpoint, signature, out);
     }
 
     pub(super) fn on_checkpoint(
@@ -144,10 +67,10 @@ impl<R: Rules> Pbft<R> {
         }
         if !self.is_in_window(sequence) {
             // Who says so is far ahead, or lies; asking around shows which.
-            self.timers.hurry(now, &self.config.settings);
+            self.timers.hurry(now);
             return self.ignore(from, Ignored::OutsideWindow, out);
         }
-        if !self.is_checkpoint(sequence) {
+        if !self.snapshots.is_checkpoint(sequence) {
             return self.ignore(from, Ignored::Malformed, out);
         }
         self.count_checkpoint(now, from, checkpoint, signature, out);
@@ -161,7 +84,7 @@ impl<R: Rules> Pbft<R> {
         signature: Signature,
         out: &mut Effects,
     ) {
-        if let Some(proof) = self.checkpoints.take(by, checkpoint, signature, &self.quorum) {
+        if let Some(proof) = self.snapshots.votes.take(by, checkpoint, signature, &self.quorum) {
             self.adopt_stable(now, &Arc::new(proof), out);
         }
     }
@@ -173,42 +96,16 @@ impl<R: Rules> Pbft<R> {
             return;
         }
         self.stable = Some(Arc::clone(proof));
-        self.persist.stable(Arc::clone(proof));
-        self.checkpoints.forget_through(sequence);
-        let made = std::mem::take(&mut self.snapshots.made);
-        let (old, newer): (Vec<Made>, Vec<Made>) = made.into_iter().partition(|m| m.checkpoint.sequence <= sequence);
-        self.snapshots.made = newer;
-        let made = old.into_iter().find(|made| made.checkpoint.sequence == sequence);
+        self.kernel.persist.stable(Arc::clone(proof));
+        let made = self.snapshots.stabilize(sequence);
         let by = || proof.certificate.voters().collect();
         out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
         if let Some(made) = made {
-            self.keep(made, out);
+            self.snapshots.keep(&mut self.kernel, made, Some(proof.checkpoint), out);
         }
-        let interval = u64::from(self.config.settings.checkpoint_interval);
-        self.slots.drop_through(Sequence(self.executed.min(sequence).0.saturating_sub(interval)));
+        self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)));
         if self.executed < sequence {
-            self.timers.hurry(now, &self.config.settings);
-        }
-    }
-
-    /// The state of the stable checkpoint is here: it is written, and the log before it goes.
-    fn keep(&mut self, made: Made, out: &mut Effects) {
-        let proven = self.stable.as_ref().is_none_or(|stable| stable.checkpoint == made.checkpoint);
-        if !out.check(proven, "this replica has the state that a quorum has proven") {
-            return;
-        }
-        let base = made.snapshot.meta.base();
-        self.log.compact(base);
-        self.persist.snapshot(Arc::clone(&made.snapshot), base);
-        self.snapshots.before = Some(made.checkpoint.log_time);
-        self.serve(made);
-    }
-
-    /// Keeps a stable snapshot for others.
-    pub(super) fn serve(&mut self, made: Made) {
-        self.snapshots.served.push(made);
-        if self.snapshots.served.len() > SERVED {
-            self.snapshots.served.remove(0);
+            self.timers.hurry(now);
         }
     }
 }

@@ -15,7 +15,7 @@ use super::{Effects, Pbft, Value};
 use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Input;
-use crate::replica::epoch::{Event, Instance, Root, Setting, change, in_epochs};
+use crate::replica::epoch::{Event, Instance, Root, Setting, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::{Base, Snapshot};
@@ -62,26 +62,22 @@ impl<R: Rules> Instance for Pbft<R> {
             }
             None => {
                 let hard = HardState { executed: before.executed, ..hard };
-                let (log, base): (_, Base) = (before.log.iter().cloned().collect(), before.log.base());
-                DiskImage { format, incarnation, hard, log, base, snapshot: before.snapshots.newest().cloned() }
+                let (log, base): (_, Base) = (before.kernel.log.iter().cloned().collect(), before.kernel.log.base());
+                DiskImage { format, incarnation, hard, log, base, snapshot: before.snapshot().cloned() }
             }
         }
     }
 
     fn succeed(&mut self, before: &Self) {
-        self.persist = before.persist.clone();
-        (self.applying.asked, self.applying.applied) = (before.applying.asked, before.applying.applied);
-        self.installing = before.installing;
-        self.expiry = before.expiry;
+        self.kernel.persist = before.kernel.persist.clone();
+        (self.kernel.apply_asked, self.kernel.applied) = (before.kernel.apply_asked, before.kernel.applied);
+        self.snapshots.installing = before.snapshots.installing;
+        self.kernel.expiry = before.kernel.expiry;
         self.accuser.succeed(&before.accuser);
     }
 
     fn issue(&mut self, is_done: bool) -> Ticket {
-        let ticket = self.persist.issue();
-        if is_done {
-            self.persist.complete(ticket);
-        }
-        ticket
+        self.kernel.persist.issue(is_done)
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
@@ -97,11 +93,11 @@ impl<R: Rules> Instance for Pbft<R> {
     }
 
     fn last_index(&self) -> LogIndex {
-        self.log.last_index()
+        self.kernel.log.last_index()
     }
 
     fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
-        self.snapshots.served.last().map(|made| (made.checkpoint.snapshot, &made.snapshot))
+        self.snapshots.newest()
     }
 
     fn as_fetch(message: &Message) -> Option<&FetchChunk> {
@@ -116,14 +112,9 @@ impl<R: Rules> Instance for Pbft<R> {
 impl<R: Rules> Pbft<R> {
     /// Takes note of the first change of members that makes sense: the epoch ends with this batch.
     pub(super) fn look_for_change(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
-        let bundles = value.batch().bundles();
-        if !bundles.iter().any(|bundle| change::asks(bundle)) {
-            return;
-        }
-        let (epoch, by_anybody) = (self.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
+        let (epoch, by_anybody) = (self.kernel.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
         let void = |reason| out.note(|| Event::ChangeVoid { reason }.into());
-        let bundles = bundles.iter().map(|bundle| &**bundle);
-        let Some(members) = change::first(bundles, epoch, &self.members, by_anybody, void) else { return };
+        let Some(members) = self.kernel.successors(value.batch(), by_anybody, void) else { return };
         out.note(|| Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         (self.ended, self.successors) = (Some(sequence), Some(members));
     }
@@ -136,9 +127,9 @@ impl<R: Rules> Pbft<R> {
     /// One without a vote says nothing; it may get one later, so it notices what is done.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
-            Input::Written(ticket) => self.persist.complete(ticket),
+            Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Receive { .. }
             | Input::DeadlineReached

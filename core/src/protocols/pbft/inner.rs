@@ -23,7 +23,7 @@ impl<R: Rules> Pbft<R> {
     /// The state machine has applied the log up to here already. `held`: a part of the log is missing, and nothing is
     /// executed before a state takes its place.
     pub fn resume(&mut self, applied: LogIndex, held: bool) {
-        (self.applying.asked, self.applying.applied) = (applied, applied);
+        (self.kernel.apply_asked, self.kernel.applied) = (applied, applied);
         self.held = held;
     }
 
@@ -43,7 +43,7 @@ impl<R: Rules> Pbft<R> {
     /// Its number among the instances of a cluster.
     #[must_use]
     pub fn instance(&self) -> u64 {
-        self.domain.instance
+        self.kernel.domain.instance
     }
 
     /// The proof of its stable checkpoint.
@@ -86,12 +86,12 @@ impl<R: Rules> Pbft<R> {
     #[must_use]
     pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
         let ended = self.ended?;
-        let made = self.snapshots.made(ended)?;
+        let made = self.snapshots.get(ended)?;
         Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
     /// The requests that wait, executed nowhere as far as this replica knows.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
-        self.pool.waiting()
+        self.kernel.pool.waiting()
     }
 }

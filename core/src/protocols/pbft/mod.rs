@@ -65,25 +65,19 @@ pub use status::{Phase, Replica, SlotStatus};
 
 pub use crate::replica::signed::pbft::{Assigned, Follows, NewView, Prepared, Subject, Value, ViewChange, follows};
 
-use crate::crypto::{Claim, Domain, Signer};
-use crate::entry::Proposal;
+use crate::crypto::Claim;
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{self, Input, Outcome, Protocol};
+use crate::protocol::{self, Input, Protocol};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Accuser;
-use crate::replica::{Bundle, Checkpoints, Note, Pool, StableCheckpoint, Transfer};
+use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
+use crate::replica::{Bundle, Note, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
-use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket, Wall};
-use catch_up::Pace;
-use checkpoint::{Made, Snapshots};
-use execute::Applying;
+use crate::types::{Mono, NodeId, Now, Sequence, Term, Ticket};
 use normal_case::Order;
-use persist::Persist;
 use slots::Slots;
-use state_transfer::Installing;
-use timers::Timers;
 use view_change::ViewChanges;
 
 type Effects = protocol::Effects<Message, HardState, Note<Event>>;
@@ -91,13 +85,9 @@ type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 /// One PBFT replica.
 #[derive(Clone, Debug)]
 pub struct Pbft<R: Rules = AllOn> {
-    id: NodeId,
+    kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    domain: Domain,
-    members: Membership,
     quorum: Byzantine,
-    /// `None` where it has no key, no vote or no store: such a replica is silent.
-    signer: Option<Arc<dyn Signer>>,
     null: Arc<Value>,
 
     view: Term,
@@ -106,30 +96,19 @@ pub struct Pbft<R: Rules = AllOn> {
     view_changes: ViewChanges,
 
     stable: Option<Arc<StableCheckpoint>>,
-    checkpoints: Checkpoints,
     snapshots: Snapshots,
 
     slots: Slots,
     order: Order,
     executed: Sequence,
-    /// Log time after it; `None` before the first.
-    executed_time: Option<Wall>,
-    log: Log,
-    applying: Applying,
-    pool: Pool,
 
-    persist: Persist,
     /// Its own commits whose proofs are on their way to the disk.
     own_commits: VecDeque<(Ticket, Vote)>,
     timers: Timers,
-    /// Nothing in the state machine expires before this log time.
-    expiry: Option<Wall>,
+    progress: timers::Progress,
     /// Who asked where it stands, and who asked for bodies, and when.
     answered: Pace,
     bodies: Pace,
-    transfer: Option<Transfer>,
-    arrived: Option<Made>,
-    installing: Option<Installing>,
     accuser: Accuser,
     /// Whether it has made a step.
     has_begun: bool,
@@ -155,39 +134,27 @@ impl<R: Rules> Protocol for Pbft<R> {
         let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
-        let snapshot = image.snapshot.as_ref();
-        let restored = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
-        let log = Log::after(image.base, &image.log);
+        let signer = if speaks { config.signers.signer(node) } else { None };
+        let polling = (settings.retransmit, settings.idle_status);
         let hard = &image.hard;
-        let time = log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.meta.log_time));
         let mut replica = Self {
-            id: node,
-            domain: settings.domain(),
-            signer: if speaks { config.signers.signer(node) } else { None },
+            kernel: Kernel::recover(node, settings.domain(), members, signer, settings.limits, image),
             null: Arc::new(Value::null()),
             view: hard.view,
             changing: hard.changing,
             new_view: hard.new_view.clone(),
             view_changes: ViewChanges::default(),
             stable: hard.stable.clone(),
-            checkpoints: Checkpoints::default(),
-            snapshots: Snapshots::after(snapshot.map(|snapshot| snapshot.meta.log_time)),
+            snapshots: Snapshots::new(settings.checkpoint_interval, image.snapshot.as_deref()),
             // Nothing before its root is ordered in this instance.
             slots: Slots::after(if config.root().is_some() { hard.low() } else { hard.low().min(hard.executed) }),
             order: Order::default(),
             executed: hard.executed,
-            executed_time: time,
-            applying: Applying::after(restored),
-            pool: Pool::new(settings.limits),
-            persist: Persist::new(image.incarnation, log.last_index()),
             own_commits: VecDeque::new(),
-            timers: Timers::new(now, settings, *hard == HardState::default(), config.rules.on(Rule::PbftTimerGrows)),
-            expiry: None,
+            timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
+            progress: Default::default(),
             answered: Pace::default(),
             bodies: Pace::default(),
-            transfer: None,
-            arrived: None,
-            installing: None,
             accuser: accuse::accuser(config, node),
             has_begun: false,
             held: config.root().is_some_and(|root| hard.executed < root.stable.checkpoint.sequence),
@@ -195,16 +162,14 @@ impl<R: Rules> Protocol for Pbft<R> {
             ended: hard.epoch.ended.as_ref().map(|ended| ended.0),
             successors: hard.epoch.ended.as_ref().map(|ended| ended.1.clone()),
             config: Arc::new(config.clone()),
-            members,
             quorum,
-            log,
         };
         replica.recall(image);
         replica
     }
 
     fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        if self.signer.is_none() {
+        if self.kernel.signer.is_none() {
             return self.step_silently(input, out);
         }
         if !std::mem::replace(&mut self.has_begun, true) {
@@ -215,19 +180,13 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(ticket) => self.persist.complete(ticket),
+            Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, index, digest, data, out),
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, (index, digest, data), out),
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
-            // Unsigned commands, and reads beside the log, are not for liars' ears: nobody can vouch for either.
-            Input::Propose(proposals) => refuse(&proposals, out),
-            Input::Read(reads) => {
-                for read in reads {
-                    out.answer(read.client, read.number, Outcome::NotLeader { leader: None });
-                }
-            }
+            Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
             // Snapshots are of checkpoints; members stay; nobody hands over what views decide.
             Input::TakeSnapshot
             | Input::Reconfigure(_)
@@ -238,7 +197,7 @@ impl<R: Rules> Protocol for Pbft<R> {
     }
 
     fn next_deadline(&self) -> Option<Mono> {
-        self.signer.is_some().then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), Mono::min))
+        self.kernel.signer.is_some().then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), Mono::min))
     }
 
     fn status(&self) -> protocol::Status<Replica> {
@@ -247,18 +206,12 @@ impl<R: Rules> Protocol for Pbft<R> {
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         if !self.is_moot(message) {
-            message.claims(&self.domain, &self.quorum, from, claims);
+            message.claims(&self.kernel.domain, &self.quorum, from, claims);
         }
     }
 
     fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
-        bundle.claims(self.domain.cluster, claims);
-    }
-}
-
-fn refuse(proposals: &[Proposal], out: &mut Effects) {
-    for proposal in proposals {
-        out.answer(proposal.client, proposal.number, Outcome::NotLeader { leader: None });
+        bundle.claims(self.kernel.domain.cluster, claims);
     }
 }
 
@@ -266,7 +219,7 @@ impl<R: Rules> Pbft<R> {
     /// Who it is.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.id
+        self.kernel.id
     }
 
     /// Its view.
@@ -278,7 +231,7 @@ impl<R: Rules> Pbft<R> {
     /// Its view among those of all instances: what is later is higher.
     #[must_use]
     pub fn term(&self) -> Term {
-        self.view.in_instance(self.domain.instance)
+        self.view.in_instance(self.kernel.domain.instance)
     }
 
     /// The last sequence number that it has executed.
@@ -290,7 +243,7 @@ impl<R: Rules> Pbft<R> {
     /// Its log in memory.
     #[must_use]
     pub fn log(&self) -> &Log {
-        &self.log
+        &self.kernel.log
     }
 
     /// The primary of its view (§4.1).
@@ -302,7 +255,7 @@ impl<R: Rules> Pbft<R> {
     /// How much it holds of others' words: slots, view changes, words for checkpoints.
     #[cfg(test)]
     fn held(&self) -> (usize, usize, usize) {
-        (self.slots.len(), self.view_changes.len(), self.checkpoints.len())
+        (self.slots.len(), self.view_changes.len(), self.snapshots.votes.len())
     }
 
     /// The view of the pre-prepare that waits for its turn at this number.
@@ -312,7 +265,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn leads(&self) -> bool {
-        !self.changing && self.primary() == Some(self.id)
+        !self.changing && self.primary() == Some(self.kernel.id)
     }
 
     fn on(&self, rule: Rule) -> bool {
@@ -348,7 +301,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Sends to all other replicas.
     fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
-        for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
+        for to in self.quorum.voters().iter().filter(|voter| **voter != self.kernel.id) {
             out.send(*to, message.clone(), after);
         }
     }
@@ -361,14 +314,15 @@ impl<R: Rules> Pbft<R> {
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {
-            self.restore_ready(out);
+            self.snapshots.restore_ready(&mut self.kernel, out);
             self.count_own_commits(out);
             self.execute_ready(out);
             self.order_ready(now, out);
             // The only replica of a cluster commits what it proposes.
             self.execute_ready(out);
             self.install_ready(out);
-            self.apply_ready(out);
+            let low = self.low();
+            self.snapshots.apply_ready(&mut self.kernel, low, self.ended, out);
             let (view, changing, executed) = (self.view, self.changing, self.executed);
             let numbers = |hard: &mut HardState| (hard.view, hard.changing, hard.executed) = (view, changing, executed);
             let ended = self.ended_with();
@@ -376,26 +330,12 @@ impl<R: Rules> Pbft<R> {
                 numbers(hard);
                 hard.epoch.ended = ended;
             };
-            let written = self.persist.flush(hard, self.log.last_index(), out);
-            if !out.is_immediate() || !self.count_as_done(written) {
+            let written = self.kernel.persist.flush(hard, self.kernel.log.last_index(), out);
+            if !out.is_immediate() || !self.snapshots.count_as_done(&mut self.kernel, written) {
                 break;
             }
         }
         self.tend_timers(now, out);
-    }
-
-    /// For an executor that does everything at once: what the step has written, applied and restored is done. Returns
-    /// whether something may follow from it.
-    fn count_as_done(&mut self, written: Option<Ticket>) -> bool {
-        if let Some(ticket) = written {
-            self.persist.complete(ticket);
-        }
-        let before = self.applying.applied;
-        self.restored(self.applying.asked);
-        if self.installing.is_none() {
-            self.applying.applied = self.applying.applied.max(self.applying.asked);
-        }
-        written.is_some() || self.applying.applied > before
     }
 }
 

@@ -48,7 +48,7 @@ impl<R: Rules> Pbft<R> {
     /// Accepts what has its turn, and proposes what waits.
     pub(super) fn order_ready(&mut self, now: Now, out: &mut Effects) {
         if self.order.through < self.executed {
-            self.order = Order { through: self.executed, time: self.executed_time };
+            self.order = Order { through: self.executed, time: self.kernel.log_time };
         }
         loop {
             let next = self.order.through.next();
@@ -75,9 +75,9 @@ impl<R: Rules> Pbft<R> {
         if !self.leads() || self.is_over() {
             return;
         }
-        while self.pool.has_unproposed() && self.may_propose() {
+        while self.kernel.pool.has_unproposed() && self.may_propose() {
             let settings = &self.config.settings;
-            let bundles = self.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
+            let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
@@ -94,19 +94,19 @@ impl<R: Rules> Pbft<R> {
     /// Gives a batch of these bundles the next sequence number. Its own pre-prepare is durable before it leaves: a
     /// primary that forgot it would give the number to another batch.
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let Some(signer) = self.signer.clone() else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return };
         let tolerance = &self.config.settings.tolerance;
         let stamp = self.order.time.map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
         let value = Arc::new(Value::new(self.view, Batch::new(Some(stamp), bundles)));
         let (view, sequence) = (self.view, self.order.through.next());
         let subject = Subject { view, sequence, hash: value.hash() };
-        let signature = signer.sign(&subject.pre_prepare(&self.domain));
+        let signature = signer.sign(&subject.pre_prepare(&self.kernel.domain));
         let requests = value.batch().len() as u64;
         out.note(|| Event::Proposed { view, sequence, hash: subject.hash, requests }.into());
         self.order = Order { through: sequence, time: Some(stamp) };
         let pre_prepare = PrePrepare { view, sequence, value, signature };
         self.accept(&pre_prepare, out);
-        let after = if self.on(Rule::PbftPersistBeforePrepare) { self.persist.promise() } else { None };
+        let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.promise() } else { None };
         self.broadcast(&Message::PrePrepare(pre_prepare), after, out);
     }
 
@@ -118,12 +118,12 @@ impl<R: Rules> Pbft<R> {
         }
         if view > self.view || !self.is_in_window(sequence) {
             // Who says so is ahead, or lies; asking around shows which.
-            self.timers.hurry(now, &self.config.settings);
+            self.timers.hurry(now);
         }
         if !self.keeps(sequence) || view > Term::MAX {
             return self.ignore(from, Ignored::OutsideWindow, out);
         }
-        if self.quorum.in_turn(view) == Some(self.id) {
+        if self.quorum.in_turn(view) == Some(self.kernel.id) {
             return self.ignore(from, Ignored::NotNeeded, out);
         }
         if !self.may_be_proposed(&pre_prepare) {
@@ -206,7 +206,7 @@ impl<R: Rules> Pbft<R> {
         let subject = pre_prepare.subject();
         let Some(slot) = self.slots.at(subject.sequence) else { return };
         slot.hard.accepted = Some((subject, pre_prepare.signature));
-        self.persist.slot(subject.sequence).accepted = slot.hard.accepted;
+        self.kernel.persist.slot(subject.sequence).accepted = slot.hard.accepted;
         self.accept_body(subject, Arc::clone(&pre_prepare.value), out);
     }
 
@@ -214,19 +214,19 @@ impl<R: Rules> Pbft<R> {
     /// said could say something else after a restart.
     pub(super) fn accept_body(&mut self, subject: Subject, value: Arc<Value>, out: &mut Effects) {
         let Subject { view, sequence, hash } = subject;
-        let Some(signer) = self.signer.clone() else { return };
+        let Some(signer) = self.kernel.signer.clone() else { return };
         let Some(slot) = self.slots.at(sequence) else { return };
         for bundle in value.batch().bundles() {
-            self.pool.mark(&bundle.hash());
+            self.kernel.pool.mark(&bundle.hash());
         }
         slot.hard.keep(Arc::clone(&value));
         slot.hard.drop_unused();
-        self.persist.slot(sequence).keep(value);
-        if self.primary() != Some(self.id) {
+        self.kernel.persist.slot(sequence).keep(value);
+        if self.primary() != Some(self.kernel.id) {
             out.note(|| Event::PrePrepareAccepted { view, sequence, hash }.into());
-            let vote = Vote { subject, signature: signer.sign(&subject.prepare(&self.domain)) };
+            let vote = Vote { subject, signature: signer.sign(&subject.prepare(&self.kernel.domain)) };
             self.keep_own_prepare(&vote);
-            let after = if self.on(Rule::PbftPersistBeforePrepare) { self.persist.promise() } else { None };
+            let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.promise() } else { None };
             self.broadcast(&Message::Prepare(vote), after, out);
         }
         if !self.on(Rule::PbftCommitAfterPrepared) {
@@ -237,20 +237,20 @@ impl<R: Rules> Pbft<R> {
 
     /// What this replica has said before it was restarted, as far as it still counts. One statement has one signature.
     pub(super) fn recall_votes(&mut self, sequence: Sequence) {
-        let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
-        let (voters, backs) = (self.quorum.voters().len(), self.primary() != Some(self.id));
+        let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
+        let (voters, backs) = (self.quorum.voters().len(), self.primary() != Some(self.kernel.id));
         let Some(slot) = self.slots.get_mut(sequence) else { return };
         let accepted = slot.accepted_in(self.view).filter(|subject| slot.hard.value(subject.hash).is_some());
         if let Some(subject) = accepted.filter(|_| backs) {
-            slot.prepares.take(place, voters, &subject, signer.sign(&subject.prepare(&self.domain)));
+            slot.prepares.take(place, voters, &subject, signer.sign(&subject.prepare(&self.kernel.domain)));
         }
         if let Some(subject) = slot.hard.prepared.as_ref().map(|prepared| prepared.subject) {
-            slot.commits.take(place, voters, &subject, signer.sign(&subject.commit(&self.domain)));
+            slot.commits.take(place, voters, &subject, signer.sign(&subject.commit(&self.kernel.domain)));
         }
     }
 
     fn keep_own_prepare(&mut self, vote: &Vote) {
-        let (Some(place), voters) = (self.place_of(self.id), self.quorum.voters().len()) else { return };
+        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
         if let Some(slot) = self.slots.at(vote.subject.sequence) {
             slot.prepares.take(place, voters, &vote.subject, vote.signature);
         }
@@ -258,10 +258,10 @@ impl<R: Rules> Pbft<R> {
 
     /// Says that a value is prepared here.
     fn commit(&mut self, subject: Subject, out: &mut Effects) {
-        let (Some(place), voters) = (self.place_of(self.id), self.quorum.voters().len()) else { return };
-        let Some(signer) = &self.signer else { return };
-        let vote = Vote { subject, signature: signer.sign(&subject.commit(&self.domain)) };
-        let after = if self.on(Rule::PbftPersistBeforeCommit) { self.persist.promise() } else { None };
+        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
+        let Some(signer) = &self.kernel.signer else { return };
+        let vote = Vote { subject, signature: signer.sign(&subject.commit(&self.kernel.domain)) };
+        let after = if self.on(Rule::PbftPersistBeforeCommit) { self.kernel.persist.promise() } else { None };
         match (after, self.slots.at(subject.sequence)) {
             (Some(ticket), _) => self.own_commits.push_back((ticket, vote)),
             (None, Some(slot)) => {
@@ -275,8 +275,10 @@ impl<R: Rules> Pbft<R> {
     /// A replica's own commit counts once the proof is durable that it speaks of, as it does with everybody else: one
     /// that executed first and forgot the proof in a crash could help a new view to order something else there.
     pub(super) fn count_own_commits(&mut self, out: &mut Effects) {
-        let (Some(place), voters) = (self.place_of(self.id), self.quorum.voters().len()) else { return };
-        while let Some((_, vote)) = self.own_commits.pop_front_if(|(ticket, _)| self.persist.is_complete(*ticket)) {
+        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
+        while let Some((_, vote)) =
+            self.own_commits.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket))
+        {
             let sequence = vote.subject.sequence;
             let Some(slot) = self.slots.get_mut(sequence) else { continue };
             if slot.commits.take(place, voters, &vote.subject, vote.signature) {
@@ -335,7 +337,7 @@ impl<R: Rules> Pbft<R> {
                 slot.hard.prepared = Some(Arc::clone(&prepared));
                 slot.hard.drop_unused();
             }
-            self.persist.slot(sequence).prepared = Some(prepared);
+            self.kernel.persist.slot(sequence).prepared = Some(prepared);
             if self.on(Rule::PbftCommitAfterPrepared) {
                 self.commit(subject, out);
             }

@@ -21,12 +21,12 @@ impl<R: Rules> Pbft<R> {
             bundles.retain(|bundle| !self.is_being_answered(&bundle.hash()));
         }
         if self.leads() || self.changing {
-            return self.pool.take_in(now.mono, bundles, out);
+            return self.kernel.pool.take_in(now.mono, bundles, out);
         }
-        let is_new = |bundle: &&Arc<Bundle>| self.pool.get(&bundle.hash()).is_none();
+        let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.pool.take_in(now.mono, bundles, out);
-        let waits = |bundle: &Arc<Bundle>| self.pool.get(&bundle.hash()).is_some();
+        self.kernel.pool.take_in(now.mono, bundles, out);
+        let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
         self.relay(new.into_iter().filter(waits).collect(), false, out);
     }
 
@@ -34,16 +34,16 @@ impl<R: Rules> Pbft<R> {
     fn on_relayed(&mut self, now: Now, Relayed { bundles, anew }: Relayed) {
         for bundle in bundles {
             if anew {
-                self.pool.admit_again(now.mono, bundle)
+                self.kernel.pool.admit_again(now.mono, bundle)
             } else {
-                self.pool.admit(now.mono, bundle)
+                self.kernel.pool.admit(now.mono, bundle)
             };
         }
     }
 
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        if (self.place_of(from).is_none() && !serves) || from == self.id {
+        if (self.place_of(from).is_none() && !serves) || from == self.kernel.id {
             return self.ignore(from, Ignored::NotAVoter, out);
         }
         if self.is_moot(&message) {

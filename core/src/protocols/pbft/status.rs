@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Pbft;
 use crate::crypto::Hash256;
-use crate::protocol::{Role, Status, Timer, TimerKind};
+use crate::protocol::{Role, Status};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Sequence, Term};
@@ -72,7 +72,7 @@ pub struct Replica {
 
 impl<R: Rules> Pbft<R> {
     pub(super) fn phase(&self) -> Phase {
-        if self.transfer.is_some() || self.installing.is_some() {
+        if self.snapshots.fetching().is_some() || self.snapshots.installing.is_some() {
             Phase::StateTransfer
         } else if self.changing {
             Phase::ViewChange
@@ -84,7 +84,7 @@ impl<R: Rules> Pbft<R> {
     /// What it does: the primary leads while its view goes on.
     #[must_use]
     pub fn role(&self) -> Role {
-        match self.signer {
+        match self.kernel.signer {
             None => Role::Learner,
             Some(_) if self.leads() => Role::Leader,
             Some(_) => Role::Follower,
@@ -92,19 +92,14 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(super) fn node_status(&self) -> Status<Replica> {
-        let timer = self.timers.request.map(|running| Timer {
-            kind: TimerKind::Request,
-            armed: running.armed,
-            deadline: running.deadline,
-        });
         Status {
             role: self.role(),
             term: self.term(),
             leader: self.primary().filter(|_| !self.changing),
-            commit: self.log.last_index(),
-            applied: self.applying.applied,
-            durable: self.persist.durable(),
-            timer,
+            commit: self.kernel.log.last_index(),
+            applied: self.kernel.applied,
+            durable: self.kernel.persist.durable(),
+            timer: self.timers.request,
             detail: Some(Box::new(self.replica())),
             ..Status::default()
         }
@@ -120,7 +115,7 @@ impl<R: Rules> Pbft<R> {
             primary: self.primary(),
             stable: self.low(),
             executed: self.executed,
-            waiting: self.pool.requests(),
+            waiting: self.kernel.pool.requests(),
             view_changes: if self.changing { changes.collect() } else { Vec::new() },
             convictions: self.accuser.convictions().to_vec(),
             slots: self.slots.following(self.low()).map(|(at, slot)| self.slot_status(at, slot)).collect(),

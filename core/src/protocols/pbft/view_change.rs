@@ -75,31 +75,31 @@ impl<R: Rules> Pbft<R> {
         let from = std::mem::replace(&mut self.view, to);
         self.changing = true;
         self.timers.left_view();
-        self.persist.view_changed();
-        self.pool.undo_all();
+        self.kernel.persist.view_changed();
+        self.kernel.pool.undo_all();
         for (_, slot) in self.slots.after_mut(Sequence(0)) {
             slot.early.take_if(|early| early.view < to);
         }
         out.note(|| Event::ViewChangeBegan { from, to, reason }.into());
         let Some(change) = self.own_view_change() else { return };
-        let after = if self.on(Rule::PbftPersistBeforeViewChange) { self.persist.promise() } else { None };
+        let after = if self.on(Rule::PbftPersistBeforeViewChange) { self.kernel.persist.promise() } else { None };
         self.broadcast(&Message::ViewChange(Arc::clone(&change)), after, out);
         self.count_view_change(now, change, out);
     }
 
     /// What this replica knows, under its signature.
     pub(super) fn own_view_change(&self) -> Option<Arc<ViewChange>> {
-        let signer = self.signer.as_ref()?;
+        let signer = self.kernel.signer.as_ref()?;
         let kept = self.on(Rule::PbftViewChangeKeepsPrepared);
         let prepared = self.slots.following(self.low()).filter_map(|(_, slot)| slot.hard.prepared.clone());
         let mut change = ViewChange {
             view: self.view,
-            replica: self.id,
+            replica: self.kernel.id,
             stable: self.stable.clone(),
             prepared: if kept { prepared.collect() } else { Vec::new() },
             signature: Signature([0; 64]),
         };
-        change.signature = signer.sign(&change.statement(&self.domain));
+        change.signature = signer.sign(&change.statement(&self.kernel.domain));
         Some(Arc::new(change))
     }
 
@@ -128,10 +128,10 @@ impl<R: Rules> Pbft<R> {
         // too, or replicas that are one view apart would wait for each other for ever.
         let at_least = self.view_changes.iter().filter(|change| change.view >= self.view);
         let patient = self.quorum.is_quorum(at_least.map(|change| change.replica));
-        if self.changing && patient {
-            self.timers.wait_for_new_view(now, &self.config.settings, out);
+        if self.changing && patient && self.timers.request.is_none() {
+            self.arm_timer(now, None, out);
         }
-        if self.changing && view == self.view && count >= needed && self.primary() == Some(self.id) {
+        if self.changing && view == self.view && count >= needed && self.primary() == Some(self.kernel.id) {
             self.make_new_view(now, out);
         }
     }
@@ -142,7 +142,8 @@ impl<R: Rules> Pbft<R> {
         if !self.on(Rule::PbftJoinViewChange) {
             return;
         }
-        let above = || self.view_changes.iter().filter(|change| change.view > self.view && change.replica != self.id);
+        let above =
+            || self.view_changes.iter().filter(|change| change.view > self.view && change.replica != self.kernel.id);
         let others = self.quorum.distinct(above().map(|change| change.replica));
         let Some(lowest) = above().map(|change| change.view).min() else { return };
         if others >= self.quorum.one_honest() {
@@ -152,9 +153,9 @@ impl<R: Rules> Pbft<R> {
 
     /// The new primary has a quorum of view changes (§4.4).
     fn make_new_view(&mut self, now: Now, out: &mut Effects) {
-        let Some(signer) = self.signer.clone() else { return };
-        let own = self.view_changes.by(self.id, self.view).cloned();
-        let others = self.view_changes.of(self.view).filter(|change| change.replica != self.id).cloned();
+        let Some(signer) = self.kernel.signer.clone() else { return };
+        let own = self.view_changes.by(self.kernel.id, self.view).cloned();
+        let others = self.view_changes.of(self.view).filter(|change| change.replica != self.kernel.id).cloned();
         let needed = self.quorum.needed() as usize;
         let mut view_changes: Vec<Arc<ViewChange>> = own.into_iter().chain(others).take(needed).collect();
         crate::few::sort(&mut view_changes, |a, b| a.replica < b.replica);
@@ -162,11 +163,15 @@ impl<R: Rules> Pbft<R> {
         let view = self.view;
         let assign = |(sequence, hash, _): &(Sequence, Hash256, Option<Arc<Prepared>>)| {
             let subject = Subject { view, sequence: *sequence, hash: *hash };
-            Assigned { sequence: *sequence, hash: *hash, signature: signer.sign(&subject.pre_prepare(&self.domain)) }
+            Assigned {
+                sequence: *sequence,
+                hash: *hash,
+                signature: signer.sign(&subject.pre_prepare(&self.kernel.domain)),
+            }
         };
         let pre_prepares: Vec<Assigned> = values.iter().map(assign).collect();
         let mut new_view = NewView { view, view_changes, pre_prepares, signature: Signature([0; 64]) };
-        new_view.signature = signer.sign(&new_view.statement(&self.domain));
+        new_view.signature = signer.sign(&new_view.statement(&self.kernel.domain));
         out.note(|| {
             let after = stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence);
             let through = values.last().map_or(after, |(sequence, ..)| *sequence);
@@ -175,7 +180,7 @@ impl<R: Rules> Pbft<R> {
         });
         let new_view = Arc::new(new_view);
         self.enter_view(now, &new_view, &Follows { values, stable }, out);
-        self.broadcast(&Message::NewView(new_view), self.persist.promise(), out);
+        self.broadcast(&Message::NewView(new_view), self.kernel.persist.promise(), out);
     }
 
     fn follows(&self, view_changes: &[Arc<ViewChange>]) -> Follows {
@@ -227,8 +232,8 @@ impl<R: Rules> Pbft<R> {
         let Some(primary) = self.quorum.in_turn(new_view.view) else { return };
         (self.view, self.changing) = (new_view.view, false);
         self.new_view = Some(Arc::clone(new_view));
-        self.persist.began(Arc::clone(new_view));
-        self.pool.undo_all();
+        self.kernel.persist.began(Arc::clone(new_view));
+        self.kernel.pool.undo_all();
         if let Some(stable) = &follows.stable {
             self.adopt_stable(now, stable, out);
         }
@@ -265,7 +270,7 @@ impl<R: Rules> Pbft<R> {
         }
         let value = if hash == null.hash() { Some(null) } else { slot.hard.value(hash).cloned() };
         slot.hard.accepted = Some((subject, signature));
-        self.persist.slot(sequence).accepted = slot.hard.accepted;
+        self.kernel.persist.slot(sequence).accepted = slot.hard.accepted;
         match value {
             Some(value) => {
                 self.accept_body(subject, value, out);

@@ -159,14 +159,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         for entry in &entries {
             others |= self.members.appended(entry);
         }
-        let follows = if out.is_in_memory() {
-            self.persist.held();
-            entries.into_iter().all(|entry| self.log.append(entry))
-        } else {
-            let follows = entries.iter().all(|entry| self.log.append(Arc::clone(entry)));
-            self.persist.appended(entries);
-            follows
-        };
+        let follows = entries.iter().all(|entry| self.log.append(Arc::clone(entry)));
+        self.persist.appended(entries);
         if !out.check(follows, "a follower's log has no gap") {
             return None;
         }

@@ -3,8 +3,8 @@
 //! At the end of each step a node looks at everything that the step may have set
 //! off: members, observers, snapshots, reads, the step's write and what may be
 //! applied. An executor that reports what it has done lets the rest follow from
-//! its reports; for one that does everything at once (`Effects::immediate`,
-//! `Effects::in_memory`) it follows here.
+//! its reports; for one that does everything at once (`Effects::immediate`)
+//! it follows here.
 //!
 //! Read `persist` next.
 
@@ -67,8 +67,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let commit_index = self.commit_index;
         if is_durable {
             self.on_durable(now, out);
-        } else if let Some(ticket) = self.persist.last_unconfirmed() {
-            self.on_written(now, ticket, out);
         }
         self.apply_ready(out);
         let applied = self.last_applied < self.apply_asked && !self.snapshots.is_installing();

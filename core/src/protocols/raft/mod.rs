@@ -84,7 +84,7 @@ use crate::protocol::{self, Input, Protocol, Timer, TimerKind};
 use crate::quorum::{Majority, QuorumSystem};
 use crate::rng::Rng;
 use crate::snapshot::Base;
-use crate::storage::{DiskImage, Format};
+use crate::storage::DiskImage;
 use crate::types::{Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
 use lease::Silence;
 use members::Members;
@@ -294,19 +294,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// it hears no more: a node that was removed would name its last one to clients for ever.
     fn waits(&self) -> bool {
         !self.store_lost && (self.votes || self.leader().is_some())
-    }
-
-    /// What a store would hold, for a node that has none: it starts from this again as from a store.
-    #[must_use]
-    pub fn image(&self, format: Arc<Format>) -> DiskImage<HardState> {
-        DiskImage {
-            format: Some(format),
-            incarnation: self.persist.incarnation(),
-            hard: self.hard.clone(),
-            log: self.log.iter().cloned().collect(),
-            base: self.log.base(),
-            snapshot: self.snapshots.latest.clone(),
-        }
     }
 
     /// Its log in memory, durable or not.

@@ -111,11 +111,6 @@ impl Persist {
         self.durable = self.durable.min(from.previous());
     }
 
-    /// Entries were added at the end of a log that is its own store.
-    pub(super) fn held(&mut self) {
-        self.open();
-    }
-
     /// Entries were added at the end.
     pub(super) fn appended(&mut self, entries: Entries) {
         if entries.is_empty() {
@@ -134,10 +129,6 @@ impl Persist {
     pub(super) fn promise(&self, index: LogIndex) -> Option<Ticket> {
         let needed = if index > self.durable { self.issued } else { self.hard };
         (needed > self.completed).then(|| self.ticket(needed))
-    }
-
-    pub(super) fn incarnation(&self) -> Incarnation {
-        self.incarnation
     }
 
     fn ticket(&self, sequence: u64) -> Ticket {
@@ -164,34 +155,14 @@ impl Persist {
         self.is_open
     }
 
-    /// The newest write that is on its way to the disk.
-    #[inline]
-    pub(super) fn last_unconfirmed(&self) -> Option<Ticket> {
-        self.outstanding.back().map(|write| self.ticket(write.sequence))
-    }
-
     /// Ends the step's write, where there is one. Returns whether it is durable already.
     #[inline]
     pub(super) fn flush(&mut self, now: Mono, hard: &HardState, log: &Log, out: &mut Effects) -> bool {
-        if self.is_open && out.is_in_memory() {
-            self.settle(log);
-            return true;
-        }
-        if self.is_open {
+        let writes = self.is_open;
+        if writes {
             self.write_out(now, hard, log, out);
         }
-        false
-    }
-
-    /// What is in memory is all that there is to be had, and it is there.
-    #[inline]
-    fn settle(&mut self, log: &Log) {
-        self.is_open = false;
-        self.with_hard = false;
-        self.completed = self.issued;
-        self.durable = log.last_index();
-        self.open.snapshot = None;
-        self.open.truncate = None;
+        writes && out.is_immediate()
     }
 
     fn write_out(&mut self, now: Mono, hard: &HardState, log: &Log, out: &mut Effects) {
@@ -202,12 +173,16 @@ impl Persist {
         if std::mem::take(&mut self.with_hard) {
             self.open.hard = Some(hard.clone());
         }
-        self.outstanding.push_back(Outstanding {
-            sequence: self.issued,
-            node_term: hard.current_term,
-            last_index: log.last_index(),
-            last_term: log.last_term(),
-        });
+        if out.is_immediate() {
+            (self.completed, self.durable) = (self.issued, log.last_index());
+        } else {
+            self.outstanding.push_back(Outstanding {
+                sequence: self.issued,
+                node_term: hard.current_term,
+                last_index: log.last_index(),
+                last_term: log.last_term(),
+            });
+        }
         // Field by field: a write that is put together to take the place of this one costs more than what it moves.
         let Write { ticket, hard, truncate, append, snapshot, compact } = &mut self.open;
         let ticket = *ticket;
@@ -310,11 +285,10 @@ mod tests {
     fn a_disk_waits_from_the_last_write_that_became_durable_on() {
         let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
         let first = append(&mut persist, &mut log, 1, 1);
-        append(&mut persist, &mut log, 2, 1);
+        let last = append(&mut persist, &mut log, 2, 1);
         assert_eq!(persist.waits(Mono(70)), Span(70));
         persist.complete(Mono(80), first, Term(1), &log, true);
         assert_eq!(persist.waits(Mono(100)), Span(20), "it works, if slowly");
-        let last = persist.last_unconfirmed().expect("the second write");
         persist.complete(Mono(110), last, Term(1), &log, true);
         assert_eq!(persist.waits(Mono(900)), Span(0), "nothing waits");
     }

@@ -91,8 +91,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Role::Leader(leader) = &mut self.role else { return };
         let first = self.log.last_index().next();
         let proposals = proposals.into_iter();
-        let in_memory = out.is_in_memory();
-        let mut appended = Entries::with_capacity(if in_memory { 0 } else { proposals.size_hint().0 });
+        let mut appended = Entries::with_capacity(proposals.size_hint().0);
         let (mut bytes, mut relaxed) = (0, false);
         for proposal in proposals {
             let index = self.log.last_index().next();
@@ -103,9 +102,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             let entry = Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload });
             log_time = entry.log_time;
             self.members.appended(&entry);
-            if !in_memory {
-                appended.push(Arc::clone(&entry));
-            }
+            appended.push(Arc::clone(&entry));
             if !out.check(self.log.append(entry), "a leader's entries continue its log without a gap") {
                 return;
             }
@@ -113,11 +110,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 leader.waiting.push_back(Waiting { index, client, number });
             }
         }
-        if in_memory {
-            self.persist.held();
-        } else {
-            self.persist.appended(appended);
-        }
+        self.persist.appended(appended);
         leader.uncommitted.add(self.log.last_index(), bytes);
         out.note(|| Event::EntriesAppended { first, last: self.log.last_index(), term: self.hard.current_term });
         if relaxed {

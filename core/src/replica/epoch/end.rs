@@ -141,14 +141,12 @@ impl<P: Instance> Epochs<P> {
         *image.hard.epoch_mut() = HardState { number: link.epoch, links: links.clone(), ended: None };
         self.links.extend(links);
         let ticket = self.instance.issue(out.is_immediate());
-        if !out.is_in_memory() {
-            // One write ends the epoch before. Its log ends where the state is, but where the laboratory has switched
-            // off that what is ordered behind the end is void.
-            let compact = state.as_ref().map(|state| state.meta.base());
-            let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
-            let (hard, append) = (Some(image.hard), Default::default());
-            out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
-        }
+        // One write ends the epoch before. Its log ends where the state is, but where the laboratory has switched
+        // off that what is ordered behind the end is void.
+        let compact = state.as_ref().map(|state| state.meta.base());
+        let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
+        let (hard, append) = (Some(image.hard), Default::default());
+        out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
         self.telling = Telling::new(&self.members, self.id, true, now.mono + self.setting.pause);
         self.tell(link.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::asks(bundle));

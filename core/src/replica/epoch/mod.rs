@@ -253,7 +253,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Hands an input to the instance of this epoch, and sends what it says in its name.
     fn hand(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
-        let (effects, mail) = (out.as_slice().len(), out.mail().len());
+        let effects = out.as_slice().len();
         self.instance.step(now, input, out);
         let epoch = self.epoch();
         if epoch == 0 {
@@ -263,9 +263,6 @@ impl<P: Instance> Epochs<P> {
             if let Effect::Send { message, .. } = effect {
                 *message = P::later(epoch, message.clone());
             }
-        }
-        for mail in out.mail().iter_mut().skip(mail) {
-            mail.message = P::later(epoch, mail.message.clone());
         }
     }
 

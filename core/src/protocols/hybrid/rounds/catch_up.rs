@@ -15,33 +15,16 @@ use super::{Effects, PER_ANSWER, Rounds};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;
-use crate::types::{Mono, NodeId, Now, Sequence, Span};
+use crate::types::{NodeId, Now, Sequence, Span};
 
 /// Most bundles that are passed on again at once.
 const RELAYED_AGAIN: usize = 16;
 
-/// When each peer was answered last.
-#[derive(Clone, Debug, Default)]
-pub(in crate::protocols::hybrid) struct Pace(Vec<Option<Mono>>);
-
-impl Pace {
-    /// Whether the voter at this place may be answered now; then it was.
-    pub(in crate::protocols::hybrid) fn may(&mut self, place: usize, voters: usize, now: Now, pause: Span) -> bool {
-        self.0.resize(voters, None);
-        let Some(last) = self.0.get_mut(place) else { return false };
-        let may = last.is_none_or(|last| now.mono - last >= pause);
-        if may {
-            *last = Some(now.mono);
-        }
-        may
-    }
-}
-
 impl<R: Rules> Rounds<R> {
     /// Whether something should happen here that depends on others.
     pub(super) fn waits(&self) -> bool {
-        let behind = self.committed < self.low() || self.transfer.is_some();
-        let unfinished = self.chain.last() > self.committed || !self.pool.is_empty();
+        let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
+        let unfinished = self.chain.last() > self.committed || !self.kernel.pool.is_empty();
         if self.is_silent() {
             return self.fetching.is_some() || behind;
         }
@@ -70,13 +53,13 @@ impl<R: Rules> Rounds<R> {
             self.heartbeat(None, out);
         }
         self.say_checkpoint_again(out);
-        self.relay(self.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), out);
+        self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), out);
         self.go_on_with_transfer(out);
     }
 
     /// Passes requests on to the leader, where that is another replica.
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let leader = self.leader().filter(|leader| *leader != self.id && self.active && !self.is_silent());
+        let leader = self.leader().filter(|leader| *leader != self.kernel.id && self.active && !self.is_silent());
         if let Some(leader) = leader.filter(|_| !bundles.is_empty()) {
             out.note(|| Event::RequestsRelayed { leader, bundles: bundles.len() as u64 }.into());
             out.send(leader, Message::Requests(bundles), None);
@@ -93,7 +76,7 @@ impl<R: Rules> Rounds<R> {
             return self.ignore(from, Ignored::Malformed, out);
         }
         if committed > self.committed || term > self.term {
-            self.timers.hurry(now, &self.config.settings);
+            self.timers.hurry(now);
         }
         let (place, voters, pause) = (self.place_of(from), self.quorum.voters().len(), self.pause());
         if !place.is_some_and(|place| self.answered.may(place, voters, now, pause)) {
@@ -103,9 +86,9 @@ impl<R: Rules> Rounds<R> {
             self.say_wishes(out);
         }
         if let Some(lead) = self.lead.clone().filter(|lead| self.active && (lead.term, active) > (term, true)) {
-            out.send(from, Message::Lead(lead), self.persist.promise());
+            out.send(from, Message::Lead(lead), self.kernel.persist.promise());
         } else if let Some(lead) = self.lead.clone().filter(|lead| self.active && lead.term == term && !active) {
-            out.send(from, Message::Lead(lead), self.persist.promise());
+            out.send(from, Message::Lead(lead), self.kernel.persist.promise());
         }
         let gone = self.chain.hash_at(committed).is_none() && committed < self.low();
         if let Some(proof) = self.stable.clone().filter(|_| gone || stable < self.low()) {

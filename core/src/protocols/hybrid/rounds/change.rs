@@ -28,7 +28,7 @@ use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocols::hybrid::config::{MAX_ERA, era_of};
 use crate::replica::epoch::change::{self, Nonsense};
-use crate::replica::epoch::{self, Root};
+use crate::replica::epoch::{self};
 use crate::replica::{Bundle, Checkpoint, Transfer};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
@@ -45,7 +45,7 @@ impl<R: Rules> Rounds<R> {
     #[must_use]
     pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
         let made = self.snapshots.end.as_ref()?;
-        Some((made.sealed.checkpoint, Arc::clone(&made.snapshot)))
+        Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
     /// Whether nothing more is executed.
@@ -60,12 +60,9 @@ impl<R: Rules> Rounds<R> {
 
     /// Takes note of a link that is executed, or was before a restart: it may be the end.
     pub(super) fn look_for_change(&mut self, link: &Link, void: impl FnMut(Nonsense)) {
-        let bundles = link.batch().bundles();
-        let looks = self.config.epoch.is_some() && era_of(self.domain.instance) < MAX_ERA;
-        if self.ended.is_none() && looks && bundles.iter().any(|bundle| change::asks(bundle)) {
-            let (epoch, by_anybody) = (self.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
-            let bundles = bundles.iter().map(|bundle| &**bundle);
-            let next = change::first(bundles, epoch, &self.members, by_anybody, void);
+        let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
+        if self.ended.is_none() && looks {
+            let next = self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void);
             self.ended = next.map(|members| (link.sequence(), members));
         }
     }
@@ -75,7 +72,7 @@ impl<R: Rules> Rounds<R> {
         let was_over = self.ended.is_some();
         self.look_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
         if let Some((sequence, members)) = self.ended.as_ref().filter(|_| !was_over) {
-            let (epoch, sequence) = (self.domain.configuration, *sequence);
+            let (epoch, sequence) = (self.kernel.domain.configuration, *sequence);
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         }
     }
@@ -93,17 +90,17 @@ impl<R: Rules> Rounds<R> {
     /// Whether it leads, and a change of voters waits here for calm.
     #[must_use]
     pub fn keeps_change(&self) -> bool {
-        self.holds_changes && self.leads() && self.pool.has_unproposed_but(|bundle| !change::asks(bundle))
+        self.holds_changes && self.leads() && self.kernel.pool.has_unproposed_but(|bundle| !change::asks(bundle))
     }
 
     /// The requests that wait, executed nowhere as far as this replica knows.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
-        self.pool.waiting()
+        self.kernel.pool.waiting()
     }
 
     /// Nothing in the state machine expires before this log time.
     pub fn expires_at(&mut self, expiry: Option<Wall>) {
-        self.expiry = expiry;
+        self.kernel.expiry = expiry;
     }
 
     /// What it begins with, where its epoch does so with it.
@@ -123,19 +120,12 @@ impl<R: Rules> Rounds<R> {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
-    /// Who may have the state that is being fetched.
-    pub(super) fn sources(&self) -> Vec<NodeId> {
-        let of = self.transfer.as_ref().map(|transfer| &transfer.proof().checkpoint);
-        Root::sources(self.config.root().map(|root| &**root), of, self.quorum.voters())
-    }
-
     /// Whoever begins an epoch without its state fetches that: it knows the proof, and who has signed it.
     pub(super) fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
-        let idle = self.transfer.is_none() && self.arrived.is_none() && self.installing.is_none();
         let known = self.stable.as_ref() == Some(&root);
-        let of_root = self.config.root().filter(|_| known && idle);
-        let source = of_root.and_then(|root| root.sources.iter().find(|source| **source != self.id).copied());
+        let of_root = self.config.root().filter(|_| known);
+        let source = of_root.and_then(|root| self.snapshots.root_source(root, self.kernel.id));
         if let Some(source) = source {
             self.begin_transfer(source, &root, out);
         }
@@ -145,10 +135,12 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = Transfer::new(stable.proof.clone(), self.members.clone(), from, limit) else { return };
+        let Some(transfer) = Transfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit) else {
+            return;
+        };
         out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
         out.send(from, Message::FetchChunk(transfer.request()), None);
-        (self.transfer, self.transferred_chain) = (Some(transfer), stable.chain);
+        self.snapshots.fetch(transfer, stable.chain);
     }
 
     /// For a restart: the end is among what is committed after the stable checkpoint, if anywhere.
@@ -163,6 +155,6 @@ impl<R: Rules> Rounds<R> {
     /// The newest proven state that is here, and the hash of its bytes.
     #[must_use]
     pub fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
-        self.snapshots.newest_made().map(|made| (made.sealed.checkpoint.snapshot, &made.snapshot))
+        self.snapshots.newest()
     }
 }

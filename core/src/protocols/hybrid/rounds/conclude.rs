@@ -45,21 +45,21 @@ impl<R: Rules> Rounds<R> {
     /// Whether all that is executed is durable and applied, and nothing is on its way.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        let applied = self.applying.applied == self.log.last_index() && self.persist.promise().is_none();
-        applied && self.installing.is_none() && self.arrived.is_none() && !self.snapshots.is_making()
+        let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.promise().is_none();
+        applied && self.snapshots.is_idle()
     }
 
     /// The newest state that it has in its store, or is on its way there.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
     /// Another protocol takes over: it applies and answers clients no more. Returns the requests that wait.
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
-        let waiting = self.pool.waiting().cloned().collect();
-        self.pool.clear();
-        (self.retired, self.applying.asked) = (true, LogIndex::MAX);
+        let waiting = self.kernel.pool.waiting().cloned().collect();
+        self.kernel.pool.clear();
+        (self.retired, self.kernel.apply_asked) = (true, LogIndex::MAX);
         waiting
     }
 }

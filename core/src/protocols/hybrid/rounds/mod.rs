@@ -60,25 +60,21 @@ pub use message::{
 
 pub use status::{LinkStatus, Replica};
 
-use crate::crypto::{Claim, Domain, Family, Hash256, Signer};
+use crate::crypto::{Claim, Domain, Family, Hash256, Signature};
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{self, Input, Outcome};
+use crate::protocol::{self, Input};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::pbft::Config;
 use crate::quorum::Byzantine;
-use crate::replica::{Bundle, Checkpoints, Note, Pool, Transfer};
+use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
+use crate::replica::{Bundle, Note};
 use crate::rules::{AllOn, Rule, Rules};
-use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket, Wall};
-pub(in crate::protocols::hybrid) use catch_up::Pace;
+use crate::types::{LogIndex, Mono, NodeId, Now, Sequence, Term, Ticket};
 use chain::Chain;
-use checkpoint::{Installing, Made, Snapshots};
 use event::Ignored;
-use execute::Applying;
-use persist::Persist;
 use replicate::Tally;
 use terms::Ballots;
-use timers::Timers;
 
 pub(super) type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
@@ -88,13 +84,9 @@ const PER_ANSWER: usize = 64;
 /// One replica of the two rounds.
 #[derive(Clone, Debug)]
 pub struct Rounds<R: Rules = AllOn> {
-    id: NodeId,
+    kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    domain: Domain,
-    members: Membership,
     quorum: Byzantine,
-    /// `None` where it has no key, no vote or no store: such a replica is silent.
-    signer: Option<Arc<dyn Signer>>,
 
     term: Term,
     /// Whether it knows how the term began; the first one begins by itself.
@@ -138,25 +130,14 @@ pub struct Rounds<R: Rules = AllOn> {
     commit: Option<Arc<Committed>>,
     /// The same, as far back as links are held.
     commits: VecDeque<Arc<Committed>>,
-    /// Log time after what is committed; `None` before the first.
-    executed_time: Option<Wall>,
-    log: Log,
-    applying: Applying,
-    pool: Pool,
 
     stable: Option<Arc<Stable>>,
-    checkpoints: Checkpoints,
     snapshots: Snapshots,
-    transfer: Option<Transfer>,
-    /// The chain hash of what is being fetched.
-    transferred_chain: Hash256,
-    arrived: Option<Made>,
-    installing: Option<Installing>,
+    /// The newest vote of each peer for a checkpoint that this replica has not reached.
+    early_checkpoints: Vec<(NodeId, Sealed, Signature)>,
 
-    persist: Persist,
     timers: Timers,
-    /// Nothing in the state machine expires before this log time.
-    expiry: Option<Wall>,
+    progress: timers::Progress,
     /// Who asked where it stands, and who asked for links, and when.
     answered: Pace,
     bodies: Pace,
@@ -172,7 +153,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Takes one input and writes down what follows from it: [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        if self.signer.is_none() {
+        if self.kernel.signer.is_none() {
             return;
         }
         if !std::mem::replace(&mut self.has_begun, true) {
@@ -184,22 +165,12 @@ impl<R: Rules> Rounds<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(ticket) => self.persist.complete(ticket),
+            Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, index, digest, data, out),
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, (index, digest, data), out),
+            Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
-            // Unsigned commands, and reads beside the log, are not for liars' ears: nobody can vouch for either.
-            Input::Propose(proposals) => {
-                for proposal in proposals {
-                    out.answer(proposal.client, proposal.number, Outcome::NotLeader { leader: None });
-                }
-            }
-            Input::Read(reads) => {
-                for read in reads {
-                    out.answer(read.client, read.number, Outcome::NotLeader { leader: None });
-                }
-            }
+            Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
             // Who is convicted is the hybrid's matter.
             Input::Convicted(_)
             | Input::TakeSnapshot
@@ -213,17 +184,17 @@ impl<R: Rules> Rounds<R> {
     /// When it wants to be woken: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.signer.is_some().then(|| self.timers.next())
+        self.kernel.signer.is_some().then(|| self.timers.next())
     }
 
     /// What has to hold before a message is handed in: [`Protocol::claims`](protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
-        message.claims(&self.domain, from, claims);
+        message.claims(&self.kernel.domain, from, claims);
     }
 
     /// What has to hold before requests are handed in.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
-        bundle.claims(self.domain.cluster, claims);
+        bundle.claims(self.kernel.domain.cluster, claims);
     }
 
     /// Its term.
@@ -247,7 +218,7 @@ impl<R: Rules> Rounds<R> {
     /// Its log in memory.
     #[must_use]
     pub fn log(&self) -> &Log {
-        &self.log
+        &self.kernel.log
     }
 
     /// Whose turn its term is.
@@ -257,7 +228,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn leads(&self) -> bool {
-        self.active && !self.is_silent() && self.leader() == Some(self.id)
+        self.active && !self.is_silent() && self.leader() == Some(self.kernel.id)
     }
 
     /// Whether it acknowledges, votes and leads no more.
@@ -288,11 +259,11 @@ impl<R: Rules> Rounds<R> {
 
     /// The write that a promise waits for; none where the laboratory has switched this guard off.
     fn promise_of(&self, rule: Rule) -> Option<Ticket> {
-        if self.on(rule) { self.persist.promise() } else { None }
+        if self.on(rule) { self.kernel.persist.promise() } else { None }
     }
 
     fn broadcast(&self, message: &Message, after: Option<Ticket>, out: &mut Effects) {
-        for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
+        for to in self.quorum.voters().iter().filter(|voter| **voter != self.kernel.id) {
             out.send(*to, message.clone(), after);
         }
     }
@@ -303,22 +274,22 @@ impl<R: Rules> Rounds<R> {
 
     /// Clients' requests. A follower that gets one passes it on: its client has not heard from the leader.
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let is_new = |bundle: &&Arc<Bundle>| self.pool.get(&bundle.hash()).is_none();
+        let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.pool.take_in(now.mono, bundles, out);
-        let waits = |bundle: &Arc<Bundle>| self.pool.get(&bundle.hash()).is_some();
+        self.kernel.pool.take_in(now.mono, bundles, out);
+        let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
         self.relay(new.into_iter().filter(waits).collect(), out);
     }
 
     fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        if (self.place_of(from).is_none() && !serves) || from == self.id {
+        if (self.place_of(from).is_none() && !serves) || from == self.kernel.id {
             return self.ignore(from, Ignored::NotAVoter, out);
         }
         match message {
             Message::Requests(bundles) => {
                 for bundle in bundles {
-                    self.pool.admit_again(now.mono, bundle);
+                    self.kernel.pool.admit_again(now.mono, bundle);
                 }
             }
             Message::Append(append) => self.on_append(now, from, *append, out),
@@ -340,13 +311,16 @@ impl<R: Rules> Rounds<R> {
     /// What every step ends with. For an executor that does everything at once more may follow from that.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
-            self.restore_ready(out);
+            self.snapshots.restore_ready(&mut self.kernel, out);
             self.count_own_acks(out);
             self.propose_ready(now, out);
             self.install_ready(now, out);
-            self.apply_ready(out);
+            if !self.retired {
+                let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
+                self.snapshots.apply_ready(&mut self.kernel, low, end, out);
+            }
             let written = self.flush(out);
-            if !out.is_immediate() || !self.count_as_done(written) {
+            if !out.is_immediate() || !self.snapshots.count_as_done(&mut self.kernel, written) {
                 break;
             }
         }
@@ -361,27 +335,13 @@ impl<R: Rules> Rounds<R> {
             (hard.term, hard.rooted, hard.stopped) = (term, rooted, stopped);
             (hard.accepted, hard.committed, hard.committed_hash) = (accepted, committed, committed_hash);
         };
-        self.persist.flush(numbers, self.log.last_index(), out)
-    }
-
-    /// For an executor that does everything at once: what the step has written, applied and restored is done. Returns
-    /// whether something may follow from it.
-    fn count_as_done(&mut self, written: Option<Ticket>) -> bool {
-        if let Some(ticket) = written {
-            self.persist.complete(ticket);
-        }
-        let before = self.applying.applied;
-        self.restored(self.applying.asked);
-        if self.installing.is_none() {
-            self.applying.applied = self.applying.applied.max(self.applying.asked);
-        }
-        written.is_some() || self.applying.applied > before
+        self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out)
     }
 
     /// The last index that it knows to be applied.
     #[must_use]
     pub fn applied(&self) -> LogIndex {
-        self.applying.applied
+        self.kernel.applied
     }
 }
 

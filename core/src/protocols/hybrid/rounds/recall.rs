@@ -8,22 +8,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Rounds;
-use super::catch_up::Pace;
 use super::chain::Chain;
-use super::checkpoint::{Made, Snapshots};
-use super::execute::{Applying, Execution};
 use super::hard::HardState;
-use super::message::{Sealed, Stable};
-use super::persist::Persist;
+use super::message::Stable;
 use super::replicate::Tally;
 use super::terms::Ballots;
-use super::timers::Timers;
-use crate::crypto::Hash256;
-use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocols::pbft::Config;
 use crate::quorum::Byzantine;
-use crate::replica::{Checkpoints, Pool};
+use crate::replica::kernel::{Checkpointed, Execution, Kernel, Pace, Snapshots, Timers};
 use crate::rules::{Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Term};
@@ -37,16 +30,12 @@ impl<R: Rules> Rounds<R> {
         let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
-        let snapshot = image.snapshot.as_ref();
-        let restored = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
-        let log = Log::after(image.base, &image.log);
+        let signer = if speaks { config.signers.signer(node) } else { None };
+        let polling = (settings.retransmit, settings.idle_status);
         let hard = &image.hard;
-        let time = log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.meta.log_time));
         let active = hard.term == Term(0) || hard.lead.as_ref().is_some_and(|lead| lead.term == hard.term);
         let mut replica = Self {
-            id: node,
-            domain: Self::domain(config),
-            signer: if speaks { config.signers.signer(node) } else { None },
+            kernel: Kernel::recover(node, Self::domain(config), members, signer, settings.limits, image),
             term: hard.term,
             active,
             rooted: active && (hard.rooted || hard.term == Term(0)),
@@ -72,26 +61,16 @@ impl<R: Rules> Rounds<R> {
             committed: hard.committed,
             commit: hard.commit.clone(),
             commits: VecDeque::new(),
-            executed_time: time,
-            applying: Applying::after(restored),
-            pool: Pool::new(settings.limits),
             stable: hard.stable.clone(),
-            checkpoints: Checkpoints::default(),
-            snapshots: Snapshots::after(snapshot.map(|snapshot| snapshot.meta.log_time)),
-            transfer: None,
-            transferred_chain: Hash256::ZERO,
-            arrived: None,
-            installing: None,
-            persist: Persist::new(image.incarnation, log.last_index()),
-            timers: Timers::new(now, settings, *hard == HardState::default()),
-            expiry: None,
+            snapshots: Snapshots::new(settings.checkpoint_interval, image.snapshot.as_deref()),
+            early_checkpoints: Vec::new(),
+            timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
+            progress: Default::default(),
             answered: Pace::default(),
             bodies: Pace::default(),
             has_begun: false,
             config: Arc::new(config.clone()),
-            members,
             quorum,
-            log,
         };
         replica.recall(image);
         replica
@@ -99,8 +78,8 @@ impl<R: Rules> Rounds<R> {
 
     /// Another protocol has had all of the log applied, or a state is on its way that takes its place.
     pub fn resume(&mut self) {
-        let last = self.log.last_index();
-        (self.applying.asked, self.applying.applied) = (last, last);
+        let last = self.kernel.log.last_index();
+        (self.kernel.apply_asked, self.kernel.applied) = (last, last);
     }
 
     /// Takes up the links, the certificates and the checkpoint that the store holds.
@@ -111,12 +90,16 @@ impl<R: Rules> Rounds<R> {
         }
         let mut last = LogIndex::ZERO;
         if let Some(stable) = self.stable.clone().filter(|_| low <= self.committed) {
-            let sealed = Sealed { checkpoint: stable.proof.checkpoint, chain: stable.chain };
-            last = sealed.checkpoint.index;
+            let (checkpoint, chain) = (stable.proof.checkpoint, stable.chain);
+            last = checkpoint.index;
             match image.snapshot.as_ref().filter(|snapshot| snapshot.meta.index == last) {
-                Some(snapshot) => self.snapshots.serve(Made { sealed, snapshot: Arc::clone(snapshot) }),
+                Some(snapshot) => {
+                    self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) })
+                }
                 // Its state is made again once the log is applied up to there.
-                None => self.applying.queue.push_back(Execution { sequence: low, last, hash: sealed.chain }),
+                None => {
+                    self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, false)
+                }
             }
         }
         if low > self.committed {
@@ -127,7 +110,11 @@ impl<R: Rules> Rounds<R> {
         let committed = end.unwrap_or(self.committed);
         for link in self.chain.following(low).take_while(|link| link.sequence() <= committed) {
             last = LogIndex(last.0 + link.entries());
-            self.applying.push(Execution { sequence: link.sequence(), last, hash: link.hash() });
+            self.snapshots.executed(
+                &mut self.kernel,
+                Execution { sequence: link.sequence(), last, hash: link.hash() },
+                true,
+            );
         }
     }
 }

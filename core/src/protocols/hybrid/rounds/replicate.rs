@@ -79,7 +79,7 @@ impl<R: Rules> Rounds<R> {
         while self.may_propose() && self.has_unproposed() {
             let settings = &self.config.settings;
             let (requests, bytes, holds) = (settings.max_batch_requests, settings.max_batch_bytes, self.holds_changes);
-            let bundles = self.pool.take_but(requests, bytes, |bundle| holds && change::asks(bundle));
+            let bundles = self.kernel.pool.take_but(requests, bytes, |bundle| holds && change::asks(bundle));
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
@@ -88,7 +88,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether something waits for a place that may have one now.
     fn has_unproposed(&self) -> bool {
-        self.pool.has_unproposed_but(|bundle| self.holds(bundle))
+        self.kernel.pool.has_unproposed_but(|bundle| self.holds(bundle))
     }
 
     pub(super) fn may_propose(&self) -> bool {
@@ -105,7 +105,7 @@ impl<R: Rules> Rounds<R> {
     /// The stamp of the last link.
     pub(super) fn tip_time(&self) -> Option<Wall> {
         let of = |link: &Arc<Link>| link.batch().log_time();
-        self.chain.get(self.chain.last()).and_then(of).or(self.executed_time)
+        self.chain.get(self.chain.last()).and_then(of).or(self.kernel.log_time)
     }
 
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
@@ -123,10 +123,10 @@ impl<R: Rules> Rounds<R> {
     /// A link follows the history, and will be durable with the step's write.
     fn push(&mut self, link: Arc<Link>) {
         for bundle in link.batch().bundles() {
-            self.pool.mark(&bundle.hash());
+            self.kernel.pool.mark(&bundle.hash());
         }
         if self.chain.push(Arc::clone(&link)) {
-            self.persist.hard().links.push(link);
+            self.kernel.persist.hard().links.push(link);
         }
     }
 
@@ -137,7 +137,7 @@ impl<R: Rules> Rounds<R> {
             let after = self.promise_of(Rule::HybridPersistBeforeAck);
             match after {
                 Some(ticket) => self.own_acks.push_back((ticket, ack)),
-                None => self.tally(self.id, ack, out),
+                None => self.tally(self.kernel.id, ack, out),
             }
             if self.has_news {
                 continue;
@@ -159,9 +159,9 @@ impl<R: Rules> Rounds<R> {
     /// The leader's own acknowledgement counts once what it speaks of is durable, as it does with everybody else. Where
     /// others are needed they wait for its disk anyway; a cluster of one would forget what it has committed.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
-        while let Some((_, ack)) = self.own_acks.pop_front_if(|(ticket, _)| self.persist.is_complete(*ticket)) {
+        while let Some((_, ack)) = self.own_acks.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket)) {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
-                self.tally(self.id, ack, out);
+                self.tally(self.kernel.id, ack, out);
             }
         }
     }
@@ -185,8 +185,11 @@ impl<R: Rules> Rounds<R> {
     /// This replica's acknowledgement of a part of its history, where it may give one: it has acknowledged nothing else
     /// there in this term. What it says is durable with the step's write, and so is the certificate that it names.
     fn acknowledge(&mut self, mark: Mark) -> Option<Ack> {
-        let signer =
-            self.signer.clone().filter(|_| !self.is_silent() && self.active && self.rooted && !self.lacks_root())?;
+        let signer = self
+            .kernel
+            .signer
+            .clone()
+            .filter(|_| !self.is_silent() && self.active && self.rooted && !self.lacks_root())?;
         let start = self.start().map_or(Sequence(0), |start| start.sequence);
         let accepted = self.accepted.filter(|accepted| accepted.term == self.term);
         let mark = match accepted {
@@ -199,10 +202,10 @@ impl<R: Rules> Rounds<R> {
         }
         if self.accepted != Some(mark) {
             self.accepted = Some(mark);
-            self.persist.number();
+            self.kernel.persist.number();
         }
         let named = self.prepared.as_ref().map(|prepared| prepared.mark);
-        Some(Ack { mark, named, signature: signer.sign(&mark.acknowledge(&self.domain, named)) })
+        Some(Ack { mark, named, signature: signer.sign(&mark.acknowledge(&self.kernel.domain, named)) })
     }
 
     pub(super) fn on_append(&mut self, now: Now, from: NodeId, append: Append, out: &mut Effects) {
@@ -212,7 +215,7 @@ impl<R: Rules> Rounds<R> {
             return self.ignore(from, Ignored::OldTerm, out);
         }
         if mark.term > self.term || !self.active {
-            self.timers.hurry(now, &self.config.settings);
+            self.timers.hurry(now);
             return self.ignore(from, Ignored::LaterTerm, out);
         }
         if self.leader() != Some(from) {
@@ -230,7 +233,7 @@ impl<R: Rules> Rounds<R> {
         }
         if !took || !self.chain.contains(&mark) {
             // A link before these is missing, or the leader has said something else before.
-            return self.timers.hurry(now, &self.config.settings);
+            return self.timers.hurry(now);
         }
         if let Some(ack) = self.acknowledge(mark) {
             let after = self.promise_of(Rule::HybridPersistBeforeAck);
@@ -352,7 +355,7 @@ impl<R: Rules> Rounds<R> {
             Event::Prepared { term: mark.term, sequence: mark.sequence, hash: mark.hash, by }.into()
         });
         self.prepared = Some(Arc::clone(&prepared));
-        self.persist.hard().prepared = Some(prepared);
+        self.kernel.persist.hard().prepared = Some(prepared);
         if !self.on(Rule::HybridTwoRounds) && self.rooted && self.chain.contains(&mark) {
             self.execute_through(mark.sequence, out);
         }
@@ -383,7 +386,7 @@ impl<R: Rules> Rounds<R> {
         });
         self.commit = Some(Arc::clone(committed));
         self.commits.push_back(Arc::clone(committed));
-        self.persist.hard().commit = Some(Arc::clone(committed));
+        self.kernel.persist.hard().commit = Some(Arc::clone(committed));
         self.execute_through(mark.sequence, out);
     }
 
@@ -396,6 +399,6 @@ impl<R: Rules> Rounds<R> {
         let keeps = self.on(Rule::HybridKeepTruncated);
         let acknowledged = self.accepted.map(|accepted| accepted.sequence).filter(|_| keeps);
         let kept = self.chain.truncate(after, acknowledged);
-        self.persist.cut(after, kept);
+        self.kernel.persist.cut(after, kept);
     }
 }

@@ -11,7 +11,7 @@ use super::Rounds;
 use super::link::{Link, Mark};
 use crate::crypto::Hash256;
 use crate::few;
-use crate::protocol::{Role, Timer, TimerKind};
+use crate::protocol::{Role, Timer};
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
@@ -69,13 +69,13 @@ impl<R: Rules> Rounds<R> {
     /// Its number among the instances of a cluster.
     #[must_use]
     pub fn instance(&self) -> u64 {
-        self.domain.instance
+        self.kernel.domain.instance
     }
 
     /// What it does.
     #[must_use]
     pub fn role(&self) -> Role {
-        match self.signer {
+        match self.kernel.signer {
             None => Role::Learner,
             Some(_) if self.leads() => Role::Leader,
             Some(_) => Role::Follower,
@@ -91,18 +91,13 @@ impl<R: Rules> Rounds<R> {
     /// Its log is durable up to here.
     #[must_use]
     pub fn durable(&self) -> LogIndex {
-        self.persist.durable()
+        self.kernel.persist.durable()
     }
 
     /// The timer of the oldest request that waits.
     #[must_use]
     pub fn timer(&self) -> Option<Timer> {
-        let of = |running: super::timers::Running| Timer {
-            kind: TimerKind::Request,
-            armed: running.armed,
-            deadline: running.deadline,
-        };
-        self.timers.request.map(of)
+        self.timers.request
     }
 
     /// What is shown of it.
@@ -116,7 +111,7 @@ impl<R: Rules> Rounds<R> {
             committed: self.committed,
             prepared: self.prepared.as_ref().map(|prepared| prepared.mark.rank()),
             last: self.chain.last(),
-            waiting: self.pool.requests(),
+            waiting: self.kernel.pool.requests(),
             stopped: self.stopped,
             links: self.link_statuses(),
         }
@@ -131,9 +126,9 @@ impl<R: Rules> Rounds<R> {
             acknowledged.push((*by, ack.mark));
             named.extend(ack.named.map(|named| (*by, named)));
         }
-        acknowledged.extend(self.accepted.map(|accepted| (self.id, accepted)));
+        acknowledged.extend(self.accepted.map(|accepted| (self.kernel.id, accepted)));
         named.extend(
-            self.prepared.as_ref().filter(|_| self.accepted.is_some()).map(|prepared| (self.id, prepared.mark)),
+            self.prepared.as_ref().filter(|_| self.accepted.is_some()).map(|prepared| (self.kernel.id, prepared.mark)),
         );
         acknowledged.retain(|(_, mark)| self.chain.contains(mark));
         named.retain(|(_, mark)| self.chain.contains(mark));

@@ -17,13 +17,13 @@ use crate::types::Now;
 impl<R: Rules> Rounds<R> {
     /// Stops; what it says then is [`Rounds::statement`], once the write of this step is durable.
     pub fn stop(&mut self, now: Now, out: &mut Effects) {
-        if self.stopped || self.signer.is_none() {
+        if self.stopped || self.kernel.signer.is_none() {
             return;
         }
         self.stopped = true;
         self.has_news = false;
         self.statement = self.make_statement();
-        self.persist.hard().statement = self.statement.clone();
+        self.kernel.persist.hard().statement = self.statement.clone();
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark.rank());
         out.note(|| Event::Stopped { prepared }.into());
         self.follow_up(now, out);
@@ -43,10 +43,10 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn make_statement(&self) -> Option<Arc<Stop>> {
-        let signer = self.signer.as_ref()?;
+        let signer = self.kernel.signer.as_ref()?;
         let (stable, prepared) = (self.stable.clone(), self.prepared.clone());
-        let mut stop = Stop { replica: self.id, stable, prepared, signature: Signature([0; 64]) };
-        stop.signature = signer.sign(&stop.statement(&self.domain));
+        let mut stop = Stop { replica: self.kernel.id, stable, prepared, signature: Signature([0; 64]) };
+        stop.signature = signer.sign(&stop.statement(&self.kernel.domain));
         Some(Arc::new(stop))
     }
 }

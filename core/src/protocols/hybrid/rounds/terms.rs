@@ -103,10 +103,10 @@ impl<R: Rules> Rounds<R> {
 
     /// Tells its own wish, and those of others that it has heard of.
     pub(super) fn say_wishes(&mut self, out: &mut Effects) {
-        let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
+        let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
         let voters = self.quorum.voters();
         if self.wished > Term(0) {
-            let signature = signer.sign(&Wish::statement(&self.domain, self.wished));
+            let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished));
             self.ballots.wish(place, voters.len(), Wish { term: self.wished, signature });
         }
         let heard = self.ballots.wishes.iter().enumerate().filter_map(|(place, wish)| Some((place, (*wish)?)));
@@ -152,25 +152,25 @@ impl<R: Rules> Rounds<R> {
         self.unsent.clear();
         self.told = (None, None);
         self.fetching = None;
-        self.pool.undo_all();
-        self.timers.left_term();
-        self.persist.number();
+        self.kernel.pool.undo_all();
+        self.timers.left_view();
+        self.kernel.persist.number();
         out.note(|| Event::TermAdopted { from, to: term }.into());
     }
 
     /// Its one vote of the term. That it has left all terms before is durable before the vote leaves: a replica that
     /// forgot it could acknowledge there what its vote does not show.
     pub(super) fn cast_vote(&mut self, now: Now, out: &mut Effects) {
-        let (Some(signer), Some(leader)) = (self.signer.clone(), self.leader()) else { return };
+        let (Some(signer), Some(leader)) = (self.kernel.signer.clone(), self.leader()) else { return };
         if self.active || self.is_silent() {
             return;
         }
         let shows = self.on(Rule::HybridVoteShowsCertificate);
         let prepared = self.prepared.clone().filter(|prepared| shows && prepared.mark.term < self.term);
-        let mut vote = Vote { term: self.term, by: self.id, prepared, signature: Signature([0; 64]) };
-        vote.signature = signer.sign(&vote.statement(&self.domain));
+        let mut vote = Vote { term: self.term, by: self.kernel.id, prepared, signature: Signature([0; 64]) };
+        vote.signature = signer.sign(&vote.statement(&self.kernel.domain));
         let vote = Arc::new(vote);
-        if leader == self.id {
+        if leader == self.kernel.id {
             self.count_vote(now, vote, out);
         } else {
             out.send(leader, Message::Vote(vote), self.promise_of(Rule::HybridPersistBeforeVote));
@@ -196,14 +196,14 @@ impl<R: Rules> Rounds<R> {
         let count = self.quorum.distinct(self.ballots.votes.iter().flatten().filter(of).map(|vote| vote.by));
         let needed = self.quorum.needed();
         out.note(|| Event::VoteCounted { term, from, count, needed }.into());
-        if count < needed || self.leader_of(term) != Some(self.id) || term < self.term {
+        if count < needed || self.leader_of(term) != Some(self.kernel.id) || term < self.term {
             return;
         }
         let mut votes: Vec<_> = self.ballots.votes.iter().flatten().filter(of).cloned().collect();
         votes.truncate(needed as usize);
         let lead = Arc::new(Lead { term, votes });
         self.enter(now, &lead, out);
-        self.broadcast(&Message::Lead(lead), self.persist.promise(), out);
+        self.broadcast(&Message::Lead(lead), self.kernel.persist.promise(), out);
     }
 
     /// The leader's first message, whoever brings it: a quorum has voted for this term.
@@ -223,10 +223,10 @@ impl<R: Rules> Rounds<R> {
         }
         (self.active, self.rooted) = (true, false);
         self.lead = Some(Arc::clone(lead));
-        self.persist.hard().lead = Some(Arc::clone(lead));
-        self.timers.entered_term();
+        self.kernel.persist.hard().lead = Some(Arc::clone(lead));
+        self.timers.entered_view();
         let start = lead.start().cloned();
-        let (term, leader) = (self.term, self.leader().unwrap_or(self.id));
+        let (term, leader) = (self.term, self.leader().unwrap_or(self.kernel.id));
         let goes_on = start.as_ref().map(|start| (start.mark.term, start.mark.sequence));
         out.note(|| Event::TermEntered { term, leader, goes_on }.into());
         if let Some(start) = start {
@@ -264,8 +264,8 @@ impl<R: Rules> Rounds<R> {
     fn rooted(&mut self, now: Now) {
         (self.rooted, self.fetching) = (true, None);
         self.has_news = self.leads();
-        self.persist.number();
-        self.timers.hurry(now, &self.config.settings);
+        self.kernel.persist.number();
+        self.timers.hurry(now);
     }
 
     /// Whether these links continue what is committed here.
@@ -290,7 +290,7 @@ impl<R: Rules> Rounds<R> {
         }
         for link in path.iter().skip(same) {
             if self.chain.push(Arc::clone(link)) {
-                self.persist.hard().links.push(Arc::clone(link));
+                self.kernel.persist.hard().links.push(Arc::clone(link));
             }
         }
     }

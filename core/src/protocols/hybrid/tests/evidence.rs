@@ -14,10 +14,10 @@ use crate::protocol::{Input, Protocol as _};
 use crate::protocols::hybrid::Phase;
 use crate::protocols::hybrid::accuse::{said_in_rounds, said_in_stop};
 use crate::protocols::hybrid::rounds::Mark;
-use crate::protocols::hybrid::testing::{n, settings};
 use crate::replica::evidence::tests::Gathered;
 use crate::replica::evidence::{Evidence, Offence, Signed, Word};
 use crate::replica::testing::TestSigner;
+use crate::replica::testing::cluster::{n, settings};
 use crate::types::{NodeId, Sequence, Term};
 
 fn domain(instance: u64) -> Domain {

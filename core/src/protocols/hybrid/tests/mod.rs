@@ -8,17 +8,13 @@ mod switching;
 mod telling;
 mod wandering;
 
-use crate::crypto::{Claim, Hash256};
-use crate::protocol::{Effects, Input};
-use crate::protocols::hybrid::testing::{self, Subject, test_config};
-use crate::protocols::hybrid::{Config, HardState, Hybrid, Message, Settings, rounds, threat};
+use crate::crypto::Hash256;
+use crate::protocols::hybrid::{Config, Hybrid, Message, Settings, rounds, threat};
 use crate::protocols::pbft;
-use crate::replica::Bundle;
+use crate::replica::testing::cluster::{self, Subject, test_config};
 use crate::rules::Switches;
-use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now};
 
-type Cluster = testing::Cluster<Hybrid<Switches>>;
+type Cluster = cluster::Cluster<Hybrid<Switches>>;
 
 /// What an honest replica of PBFT says once only.
 fn said_in_pbft(instance: u64, message: &pbft::Message) -> Option<(Vec<u64>, Hash256)> {
@@ -31,34 +27,9 @@ fn said_in_pbft(instance: u64, message: &pbft::Message) -> Option<(Vec<u64>, Has
 }
 
 impl Subject for Hybrid<Switches> {
-    type Message = Message;
-    type Hard = HardState;
-    type Event = crate::replica::Note<super::PartEvent>;
-    type Config = Config<Switches>;
-
     fn config(settings: pbft::Settings, rules: Switches) -> Self::Config {
         let pbft::Config { settings: bft, rules, signers, .. } = test_config(settings, rules);
         Config::new(Settings { bft, threat: threat::Settings::default() }, rules, signers).expect("settings")
-    }
-
-    fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
-        Self::recover(config, node, image, now)
-    }
-
-    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects<Message, HardState, Self::Event>) {
-        self.step(now, input, out);
-    }
-
-    fn next_deadline(&self) -> Option<Mono> {
-        self.next_deadline()
-    }
-
-    fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
-        self.claims(from, message, claims);
-    }
-
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
-        self.request_claims(bundle, claims);
     }
 
     fn says(message: &Message) -> Option<(Vec<u64>, Hash256)> {

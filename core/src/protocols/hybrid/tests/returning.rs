@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::switching::{assert_kept, believed, convict_one};
 use super::{Cluster, Subject as _};
 use crate::protocol::Input;
-use crate::protocols::hybrid::testing::{n, settings, test_config};
 use crate::protocols::hybrid::{Config, Hybrid, Settings, threat};
 use crate::protocols::pbft;
+use crate::replica::testing::cluster::{n, settings, test_config};
 use crate::rules::Switches;
 use crate::types::{Span, Term};
 

@@ -5,7 +5,7 @@ use super::returning::{alarm, all_in, forgetful, instances, switch};
 use super::switching::convict_one;
 use super::{Cluster, Message};
 use crate::protocol::Input;
-use crate::protocols::hybrid::testing::n;
+use crate::replica::testing::cluster::n;
 use crate::rules::{Rule, Switches};
 use crate::types::{Mono, Sequence};
 

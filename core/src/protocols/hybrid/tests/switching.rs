@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Cluster, Message};
 use crate::protocol::{Effects, Input};
 use crate::protocols::hybrid::Phase;
-use crate::protocols::hybrid::testing::{CALM, ROUGH, n};
+use crate::replica::testing::cluster::{CALM, ROUGH, n};
 use crate::rules::Rule;
 use crate::types::{LogIndex, Mono, NodeId, Now, Wall};
 

@@ -3,8 +3,8 @@
 use super::switching::{all_in_bft, convict};
 use super::{Cluster, Hybrid};
 use crate::protocol::{Protocol as _, Role};
-use crate::protocols::hybrid::testing::{CALM, ROUGH, n};
 use crate::protocols::hybrid::{Event, Phase, StopReason, threat};
+use crate::replica::testing::cluster::{CALM, ROUGH, n};
 use crate::rules::Switches;
 use crate::types::{Mono, NodeId, Term};
 

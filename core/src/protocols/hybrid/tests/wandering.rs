@@ -7,7 +7,7 @@ use super::liars::lies;
 use super::returning::{alarm, calm, instances};
 use super::switching::{assert_kept, believed};
 use crate::protocols::hybrid::Phase;
-use crate::protocols::hybrid::testing::{CALM, ROUGH, n};
+use crate::replica::testing::cluster::{CALM, ROUGH, n};
 
 /// All honest replicas are in the rounds of one era.
 fn is_back(cluster: &Cluster) -> bool {

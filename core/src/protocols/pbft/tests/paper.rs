@@ -146,21 +146,20 @@ fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
     cluster.assert_agreement();
 }
 
-/// A replica alone with an executor that does everything at once, without a store: it answers, forgets, and starts
-/// again from what it holds.
+/// An immediate executor reports only results and snapshots, and the replica restarts from what it wrote.
 #[test]
-fn an_executor_without_a_store_needs_no_reports() {
+fn an_immediate_executor_needs_no_reports() {
     let config = Cluster::with(settings(1), Switches::all_on(), 1).config;
     let format = Arc::new(Format { cluster: 1, node: n(1), members: Membership::of(vec![n(1)]) });
-    let image = DiskImage::<HardState> { format: Some(Arc::clone(&format)), ..DiskImage::empty() };
+    let mut image = DiskImage::<HardState> { format: Some(format), ..DiskImage::empty() };
     let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
     let mut replica = Pbft::recover(&config, n(1), &image, 0, now);
     let mut answered = Vec::new();
     for number in 1..=9 {
-        let mut out = Effects::in_memory();
+        let mut out = Effects::immediate();
         replica.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), &mut out);
         let effects: Vec<_> = out.drain().collect();
-        assert!(!effects.iter().any(|effect| matches!(effect, Effect::Write(_) | Effect::Broken(_))));
+        assert!(!effects.iter().any(|effect| matches!(effect, Effect::Broken(_))));
         let applied = effects.iter().find_map(|effect| match effect {
             Effect::Apply { through, .. } => Some(*through),
             _ => None,
@@ -178,12 +177,17 @@ fn an_executor_without_a_store_needs_no_reports() {
         assert_eq!(entry.map(|entry| entry.number), (through.0 % 4 != 0).then_some(number), "or it is in the snapshot");
         let results = vec![crate::protocol::Applied { index: through, client, number, result: bytes::Bytes::new() }];
         replica.step(now, Input::Applied { through, results }, &mut out);
+        for effect in effects.iter().chain(out.as_slice()) {
+            if let Effect::Write(write) = effect {
+                image.apply(write).expect("a write continues the log");
+            }
+        }
         answered.extend(out.drain().filter(|effect| {
             matches!(effect, Effect::Answer { outcome: Outcome::Replied(reply), .. } if reply.index == through)
         }));
     }
     assert_eq!(answered.len(), 9);
     assert_eq!(replica.log().base().index, LogIndex(8));
-    let again = Pbft::recover(&config, n(1), &replica.image(format), 0, now);
+    let again = Pbft::recover(&config, n(1), &image, 0, now);
     assert_eq!((again.executed(), again.log()), (replica.executed(), replica.log()));
 }

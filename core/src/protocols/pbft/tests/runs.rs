@@ -2,59 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::cluster::{CALM, Cluster, ROUGH, n};
-
-/// How long a run may take after calm: (2f+3) capped timers, the client's retry, and a little.
-fn patience(cluster: &Cluster) -> u64 {
-    let nodes = cluster.config.settings.voters.len() as u64;
-    let faulty = (nodes - 1) / 3;
-    (2 * faulty + 3) * cluster.config.settings.request_timeout.1.0 / 1_000 + 1_000
-}
+use super::cluster::Cluster;
 
 /// One run under loss, delay, reordering, duplicates, cuts, crashes and slow disks; then calm.
 pub(super) fn rough_run(cluster: &mut Cluster, nodes: u32, rounds: u64) {
-    cluster.network = ROUGH;
-    let mut number = 0;
-    for _ in 0..rounds {
-        match cluster.rng.below(10) {
-            0..=4 => {
-                number += 1;
-                let client = 1 + cluster.rng.below(3);
-                let to = n(1 + cluster.rng.below(u64::from(nodes)) as u32);
-                cluster.ask_at(&[to], client, &[number, number + 1_000]);
-            }
-            5 => {
-                let node = 1 + cluster.rng.below(u64::from(nodes)) as u32;
-                if !cluster.node(node).is_down {
-                    let delay = cluster.rng.below(1_500_000);
-                    cluster.restart_later(node, delay);
-                }
-            }
-            6 => {
-                let mut pair = || n(1 + cluster.rng.below(u64::from(nodes)) as u32);
-                let (from, to) = (pair(), pair());
-                cluster.cut.insert((from, to));
-            }
-            7 => cluster.cut.clear(),
-            _ => {}
-        }
-        let pause = cluster.rng.below(300);
-        cluster.run(pause);
-    }
-    cluster.assert_agreement();
+    cluster.storm(rounds);
     calm_down(cluster, nodes);
 }
 
 /// The network calms, everybody is up: all that was asked is done, and all states are alike.
 pub(super) fn calm_down(cluster: &mut Cluster, nodes: u32) {
-    cluster.network = CALM;
-    cluster.cut.clear();
-    for node in 1..=nodes {
-        if cluster.node(node).is_down {
-            cluster.restart(node);
-        }
-    }
-    let patience = patience(cluster);
+    cluster.clear_up();
+    let patience = cluster.patience();
     let done = cluster.run_until(patience, Cluster::all_done);
     cluster.assert_agreement();
     assert!(done, "not all was answered after calm: {}", describe(cluster, nodes));

@@ -250,7 +250,7 @@ fn a_request_that_is_ordered_twice_is_executed_once() {
     cluster.ask(1, &[1]);
     cluster.ask(1, &[2]);
     assert!(cluster.run_until(1_000, Cluster::all_done));
-    let before = cluster.believed(1, 2).expect("answered").result.clone();
+    let before = cluster.belief(1, 2).expect("answered").result.clone();
     let applied = cluster.applied.len();
     // Their memory of replies goes with the process; the sessions stay.
     (1..=4).for_each(|node| cluster.restart(node));
@@ -258,7 +258,7 @@ fn a_request_that_is_ordered_twice_is_executed_once() {
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[2]);
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[3]);
     assert!(cluster.run_until(5_000, Cluster::all_done));
-    let after = cluster.believed(1, 2).expect("answered again");
+    let after = cluster.belief(1, 2).expect("answered again");
     assert_eq!(after.result, before, "the same result");
     assert!(cluster.applied.len() > applied);
     cluster.assert_agreement();

@@ -1,9 +1,8 @@
 //! Does it matter to a cluster whether an executor that does everything at once says so with the buffer, or reports it?
 //!
-//! Three clusters live through the same script. In one the executor reports each write, application and restoration
-//! right after it has carried them out; in the others it uses `Effects::immediate` or `Effects::in_memory` and reports
-//! only results that clients wait for; in the last it has no store. After each step all nodes must look the same, and
-//! so must all that is on its way, and what a store holds or would hold.
+//! Two clusters run the same script. One executor reports each write, application and restore. The other uses
+//! `Effects::immediate` and reports only the results that clients wait for. After each step the nodes, the messages in
+//! flight and the stores must be equal.
 
 use bytes::Bytes;
 
@@ -36,7 +35,6 @@ struct World {
 enum Executor {
     Reports,
     Immediate,
-    InMemory,
 }
 
 /// What an executor reports.
@@ -63,11 +61,8 @@ impl World {
         let mut out = match self.executor {
             Executor::Reports => Effects::new(),
             Executor::Immediate => Effects::immediate(),
-            Executor::InMemory => Effects::in_memory(),
         };
         self.nodes[position].raft.step(self.now, input, &mut out);
-        let from = self.nodes[position].raft.id();
-        self.mail.extend(out.mail().drain(..).map(|mail| (from, mail.to, mail.message)));
         for report in self.carry_out(position, &mut out) {
             match report {
                 Report::Written(ticket) => self.step(position, Input::Written(ticket)),
@@ -88,7 +83,6 @@ impl World {
         for effect in out.drain() {
             match effect {
                 Effect::Write(mut write) => {
-                    assert!(*executor != Executor::InMemory, "there is no store");
                     node.image.take(&mut write).expect("writes continue the log");
                     if reports_all {
                         reports.push(Report::Written(write.ticket));
@@ -170,14 +164,6 @@ impl World {
         }
     }
 
-    /// What a node would start from again.
-    fn image(&self, node: &Node) -> DiskImage<HardState> {
-        match (self.executor, node.image.format.clone()) {
-            (Executor::InMemory, Some(format)) => node.raft.image(format),
-            (Executor::Reports | Executor::Immediate | Executor::InMemory, _) => node.image.clone(),
-        }
-    }
-
     fn looks(&self) -> Vec<(Status<std::convert::Infallible>, LogIndex, u64, usize, usize)> {
         let look = |node: &Node| {
             let snapshot = node.raft.snapshot().map_or(0, |snapshot| snapshot.meta.index.0);
@@ -189,25 +175,16 @@ impl World {
 
 #[test]
 fn an_executor_that_does_everything_at_once_need_not_report_it() {
-    lives_like_one_that_reports(Executor::Immediate);
-}
-
-#[test]
-fn an_executor_that_does_everything_at_once_needs_no_store() {
-    lives_like_one_that_reports(Executor::InMemory);
-}
-
-fn lives_like_one_that_reports(executor: Executor) {
     let (mut answered, mut read, mut snapshots, mut leaders) = (0, 0, 0, 0);
     for seed in 0..60 {
-        let (mut reporting, mut immediate) = (World::new(Executor::Reports), World::new(executor));
+        let (mut reporting, mut immediate) = (World::new(Executor::Reports), World::new(Executor::Immediate));
         let (mut one, mut other) = (Rng::new(seed, 1), Rng::new(seed, 1));
         for number in 1..600 {
             reporting.live(&mut one, number);
             immediate.live(&mut other, number);
             assert_eq!(immediate.looks(), reporting.looks(), "seed {seed}, step {number}");
             assert_eq!(immediate.mail, reporting.mail, "seed {seed}, step {number}");
-            let images = |world: &World| world.nodes.iter().map(|node| world.image(node)).collect::<Vec<_>>();
+            let images = |world: &World| world.nodes.iter().map(|node| node.image.clone()).collect::<Vec<_>>();
             assert_eq!(images(&immediate), images(&reporting), "seed {seed}, step {number}");
         }
         for (one, other) in reporting.nodes.iter().zip(&immediate.nodes) {

@@ -13,19 +13,19 @@ mod under_threat;
 use std::sync::Arc;
 
 use super::{Epochs, Event, Instance, Request};
-use crate::crypto::{Claim, Hash256, Identity};
+use crate::crypto::{Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{EffectsOf, Input, Protocol};
+use crate::protocol::{Input, Protocol};
 use crate::protocols::hotstuff::{self, HotStuff};
-use crate::protocols::hybrid::testing::{self, Subject, n, settings, test_config};
 use crate::protocols::hybrid::{self, Hybrid, threat};
 use crate::protocols::pbft::{self, Pbft};
 use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
+use crate::replica::testing::cluster::{self, Subject, n, settings, test_config};
 use crate::replica::testing::{CLUSTER, TestKeys, TestSigner};
 use crate::rules::Switches;
 use crate::storage::DiskImage;
-use crate::types::{ClientId, Digest, Mono, NodeId, Now, RequestNumber, Span};
+use crate::types::{ClientId, Digest, NodeId, RequestNumber, Span};
 
 /// A protocol whose epochs are under test.
 pub(crate) trait Case: Instance + crate::record::Recordable {
@@ -37,33 +37,8 @@ pub(crate) trait Case: Instance + crate::record::Recordable {
 }
 
 impl<P: Case> Subject for Epochs<P> {
-    type Message = P::Message;
-    type Hard = P::Hard;
-    type Event = P::Event;
-    type Config = P::Config;
-
     fn config(settings: pbft::Settings, rules: Switches) -> P::Config {
         P::config(settings, rules)
-    }
-
-    fn recover(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, now: Now) -> Self {
-        <Self as Protocol>::recover(config, node, image, 7, now)
-    }
-
-    fn step(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
-        Protocol::step(self, now, input, out);
-    }
-
-    fn next_deadline(&self) -> Option<Mono> {
-        Protocol::next_deadline(self)
-    }
-
-    fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<Claim>) {
-        Protocol::claims(self, from, message, claims);
-    }
-
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
-        Protocol::request_claims(self, bundle, claims);
     }
 
     fn says(message: &P::Message) -> Option<(Vec<u64>, Hash256)> {
@@ -137,7 +112,7 @@ impl Case for Hybrid<Switches> {
     }
 }
 
-type Cluster<P> = testing::Cluster<Epochs<P>>;
+type Cluster<P> = cluster::Cluster<Epochs<P>>;
 
 /// Four voters and so many nodes without a vote.
 fn cluster<P: Case>(spares: u32, seed: u64) -> Cluster<P> {
@@ -237,7 +212,7 @@ impl<P: Case> Cluster<P> {
 
 /// Who votes in the newest epoch that anybody has begun, and which that is.
 fn newest<P: Case>(cluster: &Cluster<P>) -> (u64, Vec<NodeId>) {
-    let of = |node: &testing::Node<Epochs<P>>| (node.replica.epoch(), node.replica.members().voters.clone());
+    let of = |node: &cluster::Node<Epochs<P>>| (node.replica.epoch(), node.replica.members().voters.clone());
     cluster.nodes.values().map(of).max().expect("some nodes")
 }
 

@@ -1,7 +1,7 @@
 //! Random runs: whatever the network, disks, crashes and changes do, replicas agree; and once it is calm, all is done.
 
 use super::*;
-use crate::protocols::hybrid::testing::ROUGH;
+use crate::replica::testing::cluster::ROUGH;
 
 /// One run: requests, crashes, cuts and changes amid loss, delay, reordering and slow disks; then calm.
 fn rough<P: Case>(seed: u64, rounds: u64) -> (u64, Cluster<P>) {
@@ -46,7 +46,7 @@ fn rough<P: Case>(seed: u64, rounds: u64) -> (u64, Cluster<P>) {
         cluster.run(pause);
     }
     cluster.assert_agreement();
-    cluster.network = testing::CALM;
+    cluster.network = cluster::CALM;
     cluster.cut.clear();
     for node in 1..=7 {
         if cluster.node(node).is_down {

@@ -284,7 +284,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
             let drawn = |cluster: &mut Cluster<Replica>| voters[cluster.rng.below(voters.len() as u64) as usize];
             let to = drawn(&mut cluster);
             cluster.ask_at(&[to], 1 + number % 3, &[number, number + 1_000]);
-            cluster.network = if cluster.rng.below(3) == 0 { testing::ROUGH } else { testing::CALM };
+            cluster.network = if cluster.rng.below(3) == 0 { cluster::ROUGH } else { cluster::CALM };
             match cluster.rng.below(10) {
                 0 => voters.iter().for_each(|node| signs(&mut cluster, node.0, 6)),
                 1 | 2 => {
@@ -318,7 +318,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
         }
         cluster.assert_agreement();
         kept.extend(believed(&cluster));
-        cluster.network = testing::CALM;
+        cluster.network = cluster::CALM;
         cluster.cut.clear();
         for node in 1..=6 {
             if cluster.node(node).is_down {

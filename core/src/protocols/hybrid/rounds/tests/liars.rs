@@ -7,8 +7,8 @@ use super::safety::{domain, sign};
 use super::{Cluster, Message};
 use crate::crypto::{Domain, Hash256};
 use crate::protocols::hybrid::rounds::{Ack, Lead, Link, Mark, Vote, Wish};
-use crate::protocols::hybrid::testing::{Tamper, n};
 use crate::replica::Batch;
+use crate::replica::testing::cluster::{Tamper, n};
 use crate::rng::Rng;
 use crate::types::{NodeId, Sequence, Term, Wall};
 

@@ -8,28 +8,44 @@ mod stopping;
 pub(in crate::protocols::hybrid) use liars::lie;
 
 use crate::crypto::{Claim, Hash256};
-use crate::protocol::{Effects, Input};
+use crate::protocol::{Effects, Input, Protocol, Status};
 use crate::protocols::hybrid::rounds::{HardState, Message, Rounds};
-use crate::protocols::hybrid::testing::{self, Subject, test_config};
 use crate::protocols::pbft::{Config, Settings};
 use crate::replica::Bundle;
+use crate::replica::testing::cluster::{self, Subject, test_config};
 use crate::rules::Switches;
 use crate::storage::DiskImage;
 use crate::types::{Mono, NodeId, Now};
 
-type Cluster = testing::Cluster<Rounds<Switches>>;
+type Cluster = cluster::Cluster<Rounds<Switches>>;
 
 impl Subject for Rounds<Switches> {
+    fn config(settings: Settings, rules: Switches) -> Self::Config {
+        test_config(settings, rules)
+    }
+
+    fn says(message: &Message) -> Option<(Vec<u64>, Hash256)> {
+        let of = |mark: super::Mark| (vec![1, mark.term.0, mark.sequence.0], mark.hash);
+        match message {
+            Message::Append(append) => Some(of(append.ack.mark)),
+            Message::Ack(ack) => Some(of(ack.mark)),
+            Message::Vote(vote) => {
+                let mark = vote.prepared.as_ref().map_or(Hash256::ZERO, |prepared| prepared.mark.hash);
+                Some((vec![2, vote.term.0], mark))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Protocol for Rounds<Switches> {
+    type Detail = ();
     type Message = Message;
     type Hard = HardState;
     type Event = crate::replica::Note<super::Event>;
     type Config = Config<Switches>;
 
-    fn config(settings: Settings, rules: Switches) -> Self::Config {
-        test_config(settings, rules)
-    }
-
-    fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
+    fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         Self::recover(config, node, image, now)
     }
 
@@ -49,16 +65,7 @@ impl Subject for Rounds<Switches> {
         self.request_claims(bundle, claims);
     }
 
-    fn says(message: &Message) -> Option<(Vec<u64>, Hash256)> {
-        let of = |mark: super::Mark| (vec![1, mark.term.0, mark.sequence.0], mark.hash);
-        match message {
-            Message::Append(append) => Some(of(append.ack.mark)),
-            Message::Ack(ack) => Some(of(ack.mark)),
-            Message::Vote(vote) => {
-                let mark = vote.prepared.as_ref().map_or(Hash256::ZERO, |prepared| prepared.mark.hash);
-                Some((vec![2, vote.term.0], mark))
-            }
-            _ => None,
-        }
+    fn status(&self) -> Status<()> {
+        Status::default()
     }
 }

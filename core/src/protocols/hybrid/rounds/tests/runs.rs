@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Cluster;
-use crate::protocols::hybrid::testing::n;
+use crate::replica::testing::cluster::n;
 
 #[test]
 fn what_is_asked_is_done_by_all_in_two_rounds() {

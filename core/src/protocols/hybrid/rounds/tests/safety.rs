@@ -7,9 +7,9 @@ use std::sync::Arc;
 use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256, Identity, Signature, Signer as _, Statement};
 use crate::protocols::hybrid::rounds::{Ack, Append, Committed, Decided, Lead, Link, Mark, Prepared, Vote, Wish};
-use crate::protocols::hybrid::testing::{Tamper, n, settings, test_config};
 use crate::replica::Batch;
 use crate::replica::testing::TestSigner;
+use crate::replica::testing::cluster::{Tamper, n, settings, test_config};
 use crate::rules::{Rule, Switches};
 use crate::types::{ClientId, NodeId, Sequence, Term, Wall};
 

@@ -10,14 +10,14 @@ use crate::crypto::Hash256;
 use crate::protocol::Effects;
 use crate::protocols::hybrid::history::{Stop, begin, is_enough};
 use crate::protocols::hybrid::rounds::Link;
-use crate::protocols::hybrid::testing::{ROUGH, n};
 use crate::quorum::Byzantine;
+use crate::replica::testing::cluster::{ROUGH, n};
 use crate::rules::Rule;
 use crate::types::{Mono, NodeId, Now, Sequence, Wall};
 
 /// All links that anybody holds, by hash.
 fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<Link>> {
-    let held = |member: &crate::protocols::hybrid::testing::Node<
+    let held = |member: &crate::replica::testing::cluster::Node<
         crate::protocols::hybrid::rounds::Rounds<crate::rules::Switches>,
     >| member.replica.chain.all().cloned().collect::<Vec<_>>();
     cluster.nodes.values().flat_map(held).map(|link| (link.hash(), link)).collect()

@@ -1,6 +1,5 @@
 //! Replicas, clients and a network in virtual time, drawn from one seed: loss, delay, reordering, slow disks, crashes,
-//! liars. For the two rounds alone, for the whole hybrid, and for protocols whose voters change: then the settings name
-//! those of the present, as whoever asks a directory knows them.
+//! liars. It runs any Byzantine protocol. When the voters change, the settings name the current ones.
 
 mod clients;
 mod executor;
@@ -11,38 +10,26 @@ use std::sync::Arc;
 
 use clients::Asked;
 
-use crate::crypto::{Claim, Hash256, Verified};
+use crate::crypto::{Hash256, Identity, Signer, Verified, Verifier};
 use crate::event::Event;
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::Membership;
-use crate::protocol::{Effects, Input};
+use crate::protocol::{Input, Protocol};
 use crate::protocols::pbft::{Config, Settings};
-use crate::replica::Bundle;
-use crate::replica::testing::{CLUSTER, TestKeys};
+use crate::replica::testing::{CLUSTER, TestKeys, TestRing, TestSigner};
 use crate::rng::Rng;
-use crate::rules::{Rule, Switches};
-use crate::storage::{DiskImage, Hard, Write};
+use crate::rules::{Rule, Rules as _, Switches};
+use crate::storage::{DiskImage, Write};
 use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
 
 /// What is under test.
-pub(crate) trait Subject: Clone {
-    type Message: Clone + Debug;
-    type Hard: Hard + Debug;
-    type Config: Clone;
-    type Event: Into<Event>;
-
+pub(crate) trait Subject: Protocol<Event: Into<Event>> {
     fn config(settings: Settings, rules: Switches) -> Self::Config;
-    fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, now: Now) -> Self;
-    fn step(
-        &mut self,
-        now: Now,
-        input: Input<Self::Message>,
-        out: &mut Effects<Self::Message, Self::Hard, Self::Event>,
-    );
-    fn next_deadline(&self) -> Option<Mono>;
-    fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<Claim>);
-    fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>);
+    /// Whether `from` only passes on a message of another replica.
+    fn is_relayed(_message: &Self::Message, _from: NodeId, _voters: &[NodeId]) -> bool {
+        false
+    }
     /// What an honest replica says once only: about which thing, and what.
     fn says(message: &Self::Message) -> Option<(Vec<u64>, Hash256)>;
 }
@@ -54,7 +41,7 @@ pub(crate) struct Node<S: Subject> {
     pub(crate) replica: S,
     pub(crate) image: DiskImage<S::Hard>,
     pub(crate) machine: Sessions<KeyValue>,
-    writes: VecDeque<Write<S::Hard>>,
+    pub(crate) writes: VecDeque<Write<S::Hard>>,
     durable: u64,
     waiting: Vec<(NodeId, S::Message, Ticket)>,
     pub(crate) broken: Option<&'static str>,
@@ -62,7 +49,7 @@ pub(crate) struct Node<S: Subject> {
     verified: Verified,
     reported_at: u64,
     pub(crate) is_down: bool,
-    skew: u64,
+    pub(crate) skew: u64,
 }
 
 #[derive(Debug)]
@@ -78,10 +65,10 @@ pub(crate) enum Happening<M> {
 /// What the network does to messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Network {
-    loss_ppm: u32,
-    twice_ppm: u32,
-    delay: (u64, u64),
-    sync: (u64, u64),
+    pub(crate) loss_ppm: u32,
+    pub(crate) twice_ppm: u32,
+    pub(crate) delay: (u64, u64),
+    pub(crate) sync: (u64, u64),
 }
 
 pub(crate) const CALM: Network = Network { loss_ppm: 0, twice_ppm: 0, delay: (500, 2_000), sync: (100, 300) };
@@ -95,13 +82,18 @@ pub(crate) struct Cluster<S: Subject> {
     pub(crate) now: u64,
     pub(crate) rng: Rng,
     pub(crate) settings: Settings,
-    config: S::Config,
+    pub(crate) config: S::Config,
+    pub(crate) verifier: Arc<dyn Verifier>,
+    pub(crate) sign: fn(Identity) -> Arc<dyn Signer>,
+    /// Whether replicas may install a forged snapshot, because the rule against it is off.
+    takes_any_snapshot: bool,
+    pub(crate) clients_retry: bool,
     pub(crate) network: Network,
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
     pub(crate) tamper: Option<Tamper<S::Message>>,
     /// Replicas that the test lets lie: nothing is checked of them.
     pub(crate) liars: BTreeSet<NodeId>,
-    asked: BTreeMap<(u64, u64), Asked>,
+    pub(crate) asked: BTreeMap<(u64, u64), Asked>,
     /// What honest replicas have applied.
     pub(crate) applied: BTreeMap<LogIndex, (Term, Hash256)>,
     /// Whose requests these are.
@@ -111,6 +103,8 @@ pub(crate) struct Cluster<S: Subject> {
     pub(crate) sent: u64,
     /// Nodes whose disks take ten seconds.
     pub(crate) slow: BTreeSet<NodeId>,
+    /// Whether their first write is fast.
+    pub(crate) slow_after_first_write: bool,
     /// A replica that hears nothing of one client.
     pub(crate) deaf: Option<(NodeId, ClientId)>,
     /// Kinds of events that were noted.
@@ -149,7 +143,8 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn with(settings: Settings, rules: Switches, seed: u64) -> Self {
-        Self::of(S::config(settings.clone(), rules), settings, seed)
+        let takes_any_snapshot = !rules.on(Rule::PbftSnapshotMatchesProof);
+        Self { takes_any_snapshot, ..Self::of(S::config(settings.clone(), rules), settings, seed) }
     }
 
     pub(crate) fn of(config: S::Config, settings: Settings, seed: u64) -> Self {
@@ -162,6 +157,11 @@ impl<S: Subject> Cluster<S> {
             rng: Rng::new(seed, 7),
             config,
             settings,
+            verifier: Arc::new(TestRing),
+            sign: |identity| Arc::new(TestSigner(identity)),
+            takes_any_snapshot: false,
+            clients_retry: true,
+            slow_after_first_write: false,
             network: CALM,
             cut: BTreeSet::new(),
             tamper: None,
@@ -185,7 +185,7 @@ impl<S: Subject> Cluster<S> {
     pub(crate) fn start(&mut self, node: NodeId, mut image: DiskImage<S::Hard>) {
         image.incarnation = Incarnation(image.incarnation.0 + 1);
         let skew = self.rng.below(50_000);
-        let replica = S::recover(&self.config, node, &image, self.clock(skew));
+        let replica = S::recover(&self.config, node, &image, 7, self.clock(skew));
         // Clients here open a session and use it in one request, before they can know its name.
         let mut machine = Sessions::<KeyValue>::default().taking_any_session();
         if let Some(snapshot) = &image.snapshot {
@@ -216,7 +216,7 @@ impl<S: Subject> Cluster<S> {
         self.plan_wake(node);
     }
 
-    fn clock(&self, skew: u64) -> Now {
+    pub(crate) fn clock(&self, skew: u64) -> Now {
         Now { mono: Mono(self.now), wall: Wall(self.now + skew) }
     }
 
@@ -310,8 +310,14 @@ impl<S: Subject> Cluster<S> {
         (2 * faulty + 3) * self.settings.request_timeout.1.0 / 1_000 + 1_000
     }
 
-    /// One run under loss, delay, reordering, duplicates, cuts, crashes and slow disks; then calm.
+    /// A storm, then calm.
     pub(crate) fn rough_run(&mut self, rounds: u64) {
+        self.storm(rounds);
+        self.calm_down();
+    }
+
+    /// One run under loss, delay, reordering, duplicates, cuts, crashes and slow disks.
+    pub(crate) fn storm(&mut self, rounds: u64) {
         let nodes = self.settings.voters.len() as u64;
         self.network = ROUGH;
         let mut number = 0;
@@ -342,7 +348,6 @@ impl<S: Subject> Cluster<S> {
             self.run(pause);
         }
         self.assert_agreement();
-        self.calm_down();
     }
 
     /// The network calms, everybody is up.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Cluster, Happening, Subject};
-use crate::crypto::{Identity, Verifier as _};
+use crate::crypto::Identity;
 use crate::entry::{Class, Proposal, Tags};
 use crate::machine::kv::Operation;
 use crate::machine::session::Payload;
 use crate::protocol::{Input, Outcome};
 use crate::quorum::one_honest;
-use crate::replica::testing::{CLUSTER, TestRing, TestSigner};
+use crate::replica::testing::CLUSTER;
 use crate::replica::{Bundle, Replies, Reply};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
@@ -22,20 +22,6 @@ pub(crate) struct Asked {
     done_at: Option<u64>,
 }
 
-fn bundle(client: u64, numbers: &[u64]) -> Arc<Bundle> {
-    let proposal = |number: &u64| {
-        let command = Operation::Set { key: format!("k{}", number % 5), value: format!("{client}.{number}") }.encode();
-        let payload = match number {
-            1 => Payload::Open.encode(),
-            _ => Payload::Command { session: LogIndex(0), acknowledged: RequestNumber(0), command }.encode(),
-        };
-        let (number, class) = (RequestNumber(*number), Class::Critical);
-        Proposal { client: ClientId(client), number, class, tags: Tags::new(), payload }
-    };
-    let signer = TestSigner(Identity::Client(ClientId(client)));
-    Arc::new(Bundle::signed(CLUSTER, numbers.iter().map(proposal).collect(), &signer))
-}
-
 impl<S: Subject> Cluster<S> {
     /// A client asks the first replica for so many things at once.
     pub(crate) fn ask(&mut self, client: u64, numbers: &[u64]) {
@@ -44,7 +30,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn ask_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
-        let bundle = bundle(client, numbers);
+        let bundle = self.bundle(client, numbers);
         let (replies, answered) = (BTreeMap::new(), BTreeMap::new());
         let asked = Asked { bundle: Arc::clone(&bundle), replies, answered, done_at: None };
         self.asked.insert((client, numbers[0]), asked);
@@ -60,14 +46,14 @@ impl<S: Subject> Cluster<S> {
         }
         let mut claims = Vec::new();
         self.nodes[&to].replica.request_claims(bundle, &mut claims);
-        if TestRing.verify(&claims).is_ok() {
+        if self.verifier.verify(&claims).is_ok() {
             self.step(to, Input::Requests(vec![Arc::clone(bundle)]));
         }
     }
 
     /// Asks again, all of them.
     pub(super) fn retry(&mut self, client: u64, number: u64) {
-        if self.asked[&(client, number)].done_at.is_some() {
+        if self.is_done(client, number) || !self.clients_retry {
             return;
         }
         let bundle = Arc::clone(&self.asked[&(client, number)].bundle);
@@ -77,6 +63,32 @@ impl<S: Subject> Cluster<S> {
             }
         }
         self.after(200_000, Happening::Retries { client, number });
+    }
+
+    pub(crate) fn bundle(&self, client: u64, numbers: &[u64]) -> Arc<Bundle> {
+        let proposal = |number: &u64| {
+            let key = format!("k{}", number % 5);
+            let command = Operation::Set { key, value: format!("{client}.{number}") }.encode();
+            let payload = match number {
+                1 => Payload::Open.encode(),
+                _ => Payload::Command { session: LogIndex(0), acknowledged: RequestNumber(0), command }.encode(),
+            };
+            let (number, class) = (RequestNumber(*number), Class::Critical);
+            Proposal { client: ClientId(client), number, class, tags: Tags::new(), payload }
+        };
+        let signer = (self.sign)(Identity::Client(ClientId(client)));
+        let proposals = numbers.iter().map(proposal).collect();
+        Arc::new(Bundle::signed(CLUSTER, proposals, &*signer))
+    }
+
+    /// Whether a client believes that all of this is done.
+    pub(crate) fn is_done(&self, client: u64, number: u64) -> bool {
+        self.asked[&(client, number)].done_at.is_some()
+    }
+
+    /// What a client believes of a request, with f+1 replicas that agree.
+    pub(crate) fn belief(&self, client: u64, number: u64) -> Option<&Reply> {
+        self.asked.values().find_map(|asked| asked.answered.get(&number).filter(|reply| reply.client.0 == client))
     }
 
     pub(crate) fn all_done(&self) -> bool {
@@ -90,7 +102,7 @@ impl<S: Subject> Cluster<S> {
 
     pub(super) fn answer(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
         let Outcome::Replied(reply) = outcome else { return };
-        if TestRing.verify(&[reply.claim(CLUSTER)]).is_err() {
+        if self.verifier.verify(&[reply.claim(CLUSTER)]).is_err() {
             return;
         }
         let now = self.now;

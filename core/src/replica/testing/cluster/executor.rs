@@ -5,7 +5,6 @@ use crate::crypto::Hash256;
 use crate::entry::EntryKind;
 use crate::event::Event;
 use crate::protocol::{Applied, Effect, Effects, Input};
-use crate::replica::testing::TestRing;
 use crate::types::{LogIndex, Mono, NodeId};
 
 impl<S: Subject> Cluster<S> {
@@ -36,10 +35,11 @@ impl<S: Subject> Cluster<S> {
                 None => self.leaves(node, to, message),
             },
             Effect::Write(write) => {
+                let is_spared = self.slow_after_first_write && write.ticket.sequence == 1;
                 member.writes.push_back(write);
                 let incarnation = member.image.incarnation;
                 let delay = self.network.sync.0 + self.rng.below(self.network.sync.1 - self.network.sync.0);
-                let delay = if self.slow.contains(&node) { 10_000_000 } else { delay };
+                let delay = if self.slow.contains(&node) && !is_spared { 10_000_000 } else { delay };
                 self.after(delay, Happening::Synced { node, incarnation });
             }
             Effect::Apply { from, through } => self.apply(node, from, through),
@@ -50,7 +50,8 @@ impl<S: Subject> Cluster<S> {
             Effect::Restore { index } => {
                 let snapshot = member.image.snapshot.clone().expect("a durable snapshot");
                 assert_eq!(snapshot.meta.index, index);
-                member.machine.restore(&snapshot.data).expect("a proven snapshot is a state");
+                let restored = member.machine.restore(&snapshot.data);
+                assert!(restored.is_ok() || self.takes_any_snapshot, "a proven snapshot is a state");
                 let convicted = member.machine.convicted().to_vec();
                 if !convicted.is_empty() {
                     self.report(node, Input::Convicted(convicted));
@@ -62,6 +63,7 @@ impl<S: Subject> Cluster<S> {
             Effect::Note(event) => {
                 let event = event.into();
                 let kind = match &event {
+                    Event::Pbft(event) => format!("{event:?}"),
                     Event::Rounds(event) => format!("{event:?}"),
                     event => format!("{event:?}"),
                 };
@@ -114,7 +116,9 @@ impl<S: Subject> Cluster<S> {
     /// A message leaves: what it promises is durable.
     fn leaves(&mut self, from: NodeId, to: NodeId, message: S::Message) {
         self.sent += 1;
-        if let Some((about, what)) = S::says(&message) {
+        if let Some((about, what)) = S::says(&message)
+            && !S::is_relayed(&message, from, &self.settings.voters)
+        {
             let known = *self.said.entry((from, about)).or_insert(what);
             if known != what && !self.liars.contains(&from) {
                 self.contradictions.push(format!("{from} said two things: {message:?}"));
@@ -159,11 +163,11 @@ impl<S: Subject> Cluster<S> {
         self.step(node, Input::Written(write.ticket));
     }
 
-    fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+    pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
         let Some(member) = self.nodes.get_mut(&to).filter(|node| !node.is_down) else { return };
         let mut claims = Vec::new();
         member.replica.claims(from, &message, &mut claims);
-        match member.verified.check(&TestRing, &claims) {
+        match member.verified.check(&*self.verifier, &claims) {
             Ok(()) => self.step(to, Input::Receive { from, message }),
             Err(_) => self.step(to, Input::Forged { from }),
         }

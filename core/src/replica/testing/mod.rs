@@ -1,6 +1,8 @@
 //! A scheme for tests that sign often: a signature is a hash that anybody could make, so it proves nothing to
 //! anybody but these tests.
 
+pub(crate) mod cluster;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

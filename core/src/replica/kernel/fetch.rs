@@ -1,0 +1,69 @@
+//! Which peer does a replica ask for a snapshot?
+//!
+//! It asks one peer at a time, and moves to the next if that one is silent or sends forged bytes (PBFT §5.3.2).
+//! [`transfer`](crate::replica::transfer) assembles and verifies the chunks.
+
+use std::sync::Arc;
+
+use super::{Checkpointed, Snapshots};
+use crate::crypto::Hash256;
+use crate::few;
+use crate::replica::epoch::Root;
+use crate::replica::transfer::Arrival;
+use crate::replica::{Chunk, FetchChunk, Transfer};
+use crate::types::{NodeId, Sequence};
+
+impl Snapshots {
+    /// The sequence number of the snapshot that is being fetched.
+    pub(crate) fn fetching(&self) -> Option<Sequence> {
+        self.transfer.as_ref().map(|(transfer, _)| transfer.proof().checkpoint.sequence)
+    }
+
+    /// How many bytes of it have arrived.
+    pub(crate) fn received(&self) -> u64 {
+        self.transfer.as_ref().map_or(0, |(transfer, _)| transfer.received())
+    }
+
+    /// The first peer to ask for the state that an epoch begins with; `None` while another state is on its way.
+    pub(crate) fn root_source(&self, root: &Root, me: NodeId) -> Option<NodeId> {
+        let idle = self.transfer.is_none() && self.arrived.is_none() && self.installing.is_none();
+        root.sources.iter().copied().find(|source| idle && *source != me)
+    }
+
+    pub(crate) fn fetch(&mut self, transfer: Transfer, chain: Hash256) {
+        self.transfer = Some((transfer, chain));
+    }
+
+    /// The next request and its receiver. With `rotate` the transfer moves to the next peer.
+    pub(crate) fn request(
+        &mut self,
+        rotate: bool,
+        root: Option<&Arc<Root>>,
+        voters: &[NodeId],
+        me: NodeId,
+    ) -> Option<(NodeId, FetchChunk)> {
+        let (transfer, _) = self.transfer.as_mut()?;
+        if rotate {
+            let sources = Root::sources(root.map(|root| &**root), Some(&transfer.proof().checkpoint), voters);
+            transfer.ask(few::after(&sources, transfer.source(), me));
+        }
+        Some((transfer.source(), transfer.request()))
+    }
+
+    /// Takes a chunk. A complete snapshot waits for [`Self::install_ready`].
+    pub(crate) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> Arrival {
+        let Some((transfer, chain)) = &mut self.transfer else { return Arrival::Ignored };
+        let arrival = transfer.take(from, chunk);
+        if let Arrival::Complete(snapshot) = &arrival {
+            let (checkpoint, snapshot) = (transfer.proof().checkpoint, Arc::new(snapshot.clone()));
+            self.arrived = Some(Checkpointed { checkpoint, chain: *chain, snapshot });
+            self.transfer = None;
+        }
+        arrival
+    }
+
+    /// The chunk that a peer asks for, if this replica serves the snapshot.
+    pub(crate) fn chunk(&self, fetch: &FetchChunk, bytes: u32) -> Option<Chunk> {
+        self.served.iter().find_map(|state| fetch.answer(state.checkpoint.snapshot, &state.snapshot.data, bytes))
+    }
+}

@@ -1,0 +1,159 @@
+//! What does every Byzantine replica do with a committed batch?
+//!
+//! A protocol decides the order of batches. Its [`Kernel`] does the rest: it appends their entries to the log, has them
+//! applied once they are durable, signs a reply for each request, and keeps the replies for retries (PBFT §4.1, §4.2).
+//!
+//! PBFT and the hybrid's two rounds order batches in a window of sequence numbers. They also share [`Snapshots`]
+//! (checkpoints and state transfer) and [`Timers`]. HotStuff has a pacemaker instead, and skips a checkpoint rather than
+//! wait for a snapshot.
+
+mod fetch;
+mod snapshots;
+mod timers;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub(crate) use snapshots::{Checkpointed, Snapshots};
+pub(crate) use timers::{Pace, Timers};
+
+use super::epoch::change::{self, Nonsense};
+use super::persist::Persist;
+use super::pool::Limits;
+use super::{Batch, Pool, Reply};
+use crate::crypto::{Domain, Hash256, Signature, Signer};
+use crate::log::Log;
+use crate::membership::Membership;
+use crate::protocol::{Applied, Effects, Input, Outcome};
+use crate::storage::DiskImage;
+use crate::types::{LogIndex, NodeId, Sequence, Span, Term, Wall};
+
+/// A batch whose entries are in the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Execution {
+    pub(crate) sequence: Sequence,
+    /// The last index of the log after the batch.
+    pub(crate) last: LogIndex,
+    /// The hash by which replies name the batch.
+    pub(crate) hash: Hash256,
+}
+
+/// The log, the store and the clients of one replica with the hard state `H`.
+#[derive(Clone, Debug)]
+pub(crate) struct Kernel<H> {
+    pub(crate) id: NodeId,
+    pub(crate) domain: Domain,
+    pub(crate) members: Membership,
+    /// `None` if the replica has no key, no vote or no store. It then stays silent.
+    pub(crate) signer: Option<Arc<dyn Signer>>,
+    pub(crate) log: Log,
+    /// The log time of the last entry; `None` before the first.
+    pub(crate) log_time: Option<Wall>,
+    pub(crate) persist: Persist<H>,
+    /// Waiting requests, and the latest replies to each client.
+    pub(crate) pool: Pool,
+    /// The last index that the executor was asked to apply.
+    pub(crate) apply_asked: LogIndex,
+    pub(crate) applied: LogIndex,
+    /// Nothing in the state machine expires before this log time.
+    pub(crate) expiry: Option<Wall>,
+    /// Batches that still need replies, in order. Each answers only for entries after its index.
+    pub(crate) unanswered: VecDeque<(LogIndex, Execution)>,
+}
+
+impl<H: Default> Kernel<H> {
+    /// Starts from a store. The state machine starts from the store's snapshot.
+    pub(crate) fn recover(
+        id: NodeId,
+        domain: Domain,
+        members: Membership,
+        signer: Option<Arc<dyn Signer>>,
+        limits: Limits,
+        image: &DiskImage<H>,
+    ) -> Self {
+        let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let applied = snapshot.map_or(LogIndex::ZERO, |meta| meta.index);
+        let log = Log::after(image.base, &image.log);
+        Self {
+            id,
+            domain,
+            members,
+            signer,
+            log_time: log.last().map(|last| last.log_time).or_else(|| Some(snapshot?.log_time)),
+            persist: Persist::new(image.incarnation, log.last_index()),
+            log,
+            pool: Pool::new(limits),
+            apply_asked: applied,
+            applied,
+            expiry: None,
+            unanswered: VecDeque::new(),
+        }
+    }
+
+    /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
+    /// number of entries.
+    pub(crate) fn append(&mut self, batch: &Batch, view: Term, floor: Option<Wall>) -> u64 {
+        let before = self.log.last_index();
+        let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
+        for entry in &entries {
+            self.log.append(Arc::clone(entry));
+            self.log_time = Some(entry.log_time);
+        }
+        self.persist.append(entries);
+        for bundle in batch.bundles() {
+            self.pool.executed(&bundle.hash());
+        }
+        self.log.last_index().0 - before.0
+    }
+
+    /// The members of the next epoch, if the batch holds a valid reconfiguration. `void` receives each invalid one.
+    pub(crate) fn successors(&self, batch: &Batch, by_anybody: bool, void: impl FnMut(Nonsense)) -> Option<Membership> {
+        let bundles = batch.bundles().iter().map(|bundle| &**bundle);
+        change::first(bundles, self.domain.configuration, &self.members, by_anybody, void)
+    }
+
+    /// Asks the executor to apply the log up to `through`.
+    pub(crate) fn apply_through<M, E>(&mut self, through: LogIndex, out: &mut Effects<M, H, E>) {
+        if through > self.apply_asked {
+            out.apply(self.apply_asked.next(), through);
+            self.apply_asked = through;
+        }
+    }
+
+    /// Signs a reply for each applied request. A client believes f+1 replies that agree.
+    pub(crate) fn on_applied<M, E>(
+        &mut self,
+        view: Term,
+        through: LogIndex,
+        results: Vec<Applied>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        self.applied = self.applied.max(through);
+        for Applied { index, client, number, result } in results {
+            while self.unanswered.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
+            let batch = self.unanswered.front().filter(|(after, _)| *after < index);
+            let (Some((_, execution)), Some(signer)) = (batch, &self.signer) else { continue };
+            let signature = Signature([0; 64]);
+            let reply = Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
+            let reply = reply.signed(self.domain.cluster, &**signer);
+            self.pool.remember(reply.clone());
+            out.answer(client, number, Outcome::Replied(Box::new(reply)));
+        }
+        while self.unanswered.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+    }
+
+    /// When a leader must advance the log time from `time`: at the next expiry, or after `jump` at the latest.
+    pub(crate) fn tick_due(&self, time: Wall, jump: Span) -> Wall {
+        self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
+    }
+}
+
+/// Refuses unsigned commands and reads that bypass the log: a single replica can vouch for neither.
+pub(crate) fn refuse_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
+    let mut refuse = |client, number| out.answer(client, number, Outcome::NotLeader { leader: None });
+    if let Input::Propose(proposals) = input {
+        proposals.iter().for_each(|proposal| refuse(proposal.client, proposal.number));
+    } else if let Input::Read(reads) = input {
+        reads.iter().for_each(|read| refuse(read.client, read.number));
+    }
+}

@@ -1,0 +1,243 @@
+//! How does a replica take, keep and install checkpoints?
+//!
+//! Application pauses at each checkpoint until the executor has been asked for a snapshot (PBFT §4.3). Once a quorum has
+//! signed the checkpoint, the snapshot replaces the log before it. The protocol signs and counts the votes.
+//! Read `fetch` next.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Execution, Kernel};
+use crate::crypto::Hash256;
+use crate::membership::Membership;
+use crate::protocol::Effects;
+use crate::replica::{Checkpoint, Checkpoints, Transfer};
+use crate::snapshot::{Snapshot, SnapshotMeta};
+use crate::types::{Digest, LogIndex, Sequence, Ticket, Wall};
+
+/// How many stable snapshots a replica serves. A peer may still fetch one when the next becomes stable.
+const SERVED: usize = 2;
+
+/// A snapshot with its checkpoint.
+#[derive(Clone, Debug)]
+pub(crate) struct Checkpointed {
+    pub(crate) checkpoint: Checkpoint,
+    /// The hash of the history up to the checkpoint. Only a protocol that chains its batches reads it.
+    pub(crate) chain: Hash256,
+    pub(crate) snapshot: Arc<Snapshot>,
+}
+
+/// A fetched snapshot that the state machine has not restored yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Installing {
+    ticket: Ticket,
+    index: LogIndex,
+    asked: bool,
+}
+
+/// The checkpoints of one replica.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Snapshots {
+    interval: u64,
+    /// The log time of the last compacted entry.
+    base_time: Option<Wall>,
+    /// Batches that are not applied yet, in order.
+    unapplied: VecDeque<Execution>,
+    /// The batch whose snapshot the executor is taking.
+    taking: Option<Execution>,
+    pub(crate) votes: Checkpoints,
+    /// Taken, but not stable yet.
+    pub(crate) pending: Vec<Checkpointed>,
+    /// Stable, the newest last.
+    pub(super) served: Vec<Checkpointed>,
+    /// The state at the end of the epoch.
+    pub(crate) end: Option<Checkpointed>,
+    /// The snapshot that is being fetched, and its chain hash.
+    pub(super) transfer: Option<(Transfer, Hash256)>,
+    pub(super) arrived: Option<Checkpointed>,
+    pub(crate) installing: Option<Installing>,
+}
+
+impl Snapshots {
+    pub(crate) fn new(interval: u32, stored: Option<&Snapshot>) -> Self {
+        let base_time = stored.map(|snapshot| snapshot.meta.log_time);
+        Self { interval: u64::from(interval), base_time, ..Self::default() }
+    }
+
+    pub(crate) fn is_checkpoint(&self, sequence: Sequence) -> bool {
+        sequence.0.is_multiple_of(self.interval)
+    }
+
+    /// One interval before `sequence`. Batches after that stay in memory for peers that lag a little.
+    pub(crate) fn retained_after(&self, sequence: Sequence) -> Sequence {
+        Sequence(sequence.0.saturating_sub(self.interval))
+    }
+
+    /// The newest stable snapshot, and the hash of its bytes.
+    pub(crate) fn newest(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
+        self.served.last().map(|state| (state.checkpoint.snapshot, &state.snapshot))
+    }
+
+    /// The snapshot at `sequence`, stable or not.
+    pub(crate) fn get(&self, sequence: Sequence) -> Option<&Checkpointed> {
+        self.pending.iter().chain(&self.served).chain(&self.end).find(|state| state.checkpoint.sequence == sequence)
+    }
+
+    /// Whether no snapshot is being taken or installed.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.taking.is_none() && self.arrived.is_none() && self.installing.is_none()
+    }
+
+    /// Queues a batch of the log for application.
+    pub(crate) fn executed<H>(&mut self, kernel: &mut Kernel<H>, execution: Execution, needs_replies: bool) {
+        self.unapplied.push_back(execution);
+        if needs_replies {
+            kernel.unanswered.push_back((LogIndex::ZERO, execution));
+        }
+    }
+
+    /// Applies durable entries up to the next checkpoint, and asks for a snapshot there. `low` is the stable checkpoint.
+    /// The `end` of an instance needs a snapshot too.
+    pub(crate) fn apply_ready<M, H: Default, E>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        low: Sequence,
+        end: Option<Sequence>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        if self.installing.is_some() {
+            return;
+        }
+        while let Some(first) = self.unapplied.front().copied()
+            && first.last <= kernel.applied
+        {
+            if self.wants(first.sequence, low, end) {
+                match self.taking {
+                    Some(other) if other.sequence != first.sequence => return,
+                    Some(_) => {}
+                    None => out.snapshot(self.taking.insert(first).last),
+                }
+            }
+            self.unapplied.pop_front();
+        }
+        let checkpoint = self.unapplied.iter().find(|execution| self.wants(execution.sequence, low, end));
+        let durable = kernel.persist.durable();
+        kernel.apply_through(checkpoint.map_or(durable, |execution| execution.last.min(durable)), out);
+    }
+
+    fn wants(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
+        (self.is_checkpoint(sequence) || end == Some(sequence)) && sequence >= low && self.get(sequence).is_none()
+    }
+
+    /// Turns the executor's snapshot into a checkpoint, unless it is obsolete. At the `end` of an epoch it names the next
+    /// members.
+    pub(crate) fn taken<H>(
+        &mut self,
+        kernel: &Kernel<H>,
+        low: Sequence,
+        end: Option<(Sequence, &Membership)>,
+        (index, digest, data): (LogIndex, Digest, Bytes),
+    ) -> Option<Checkpointed> {
+        let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
+        if sequence < low || self.get(sequence).is_some() {
+            return None;
+        }
+        let term = kernel.log.term_at(index)?;
+        let log_time = kernel.log.get(index).map(|entry| entry.log_time).or(self.base_time).unwrap_or_default();
+        let membership = end.filter(|(end, _)| *end == sequence).map_or(&kernel.members, |(_, next)| next).clone();
+        let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
+        let snapshot = Arc::new(Snapshot { meta, data });
+        Some(Checkpointed { checkpoint: Checkpoint::of(sequence, &snapshot), chain: hash, snapshot })
+    }
+
+    /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among them.
+    pub(crate) fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
+        self.votes.forget_through(sequence);
+        let own = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
+        self.pending.retain(|state| state.checkpoint.sequence > sequence);
+        own
+    }
+
+    /// Stores the replica's own snapshot of the `proven` checkpoint.
+    pub(crate) fn keep<M, H: Default, E>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        state: Checkpointed,
+        proven: Option<Checkpoint>,
+        out: &mut Effects<M, H, E>,
+    ) {
+        let matches = proven.is_none_or(|proven| proven == state.checkpoint);
+        if out.check(matches, "this replica has the state that a quorum has proven") {
+            self.store(kernel, state);
+        }
+    }
+
+    /// Writes a stable snapshot and drops the log before it.
+    fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> Ticket {
+        let base = state.snapshot.meta.base();
+        kernel.log.compact(base);
+        let ticket = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);
+        self.base_time = Some(state.checkpoint.log_time);
+        self.serve(state);
+        ticket
+    }
+
+    /// Offers a stable snapshot to peers.
+    pub(crate) fn serve(&mut self, state: Checkpointed) {
+        self.served.push(state);
+        if self.served.len() > SERVED {
+            self.served.remove(0);
+        }
+    }
+
+    /// Replaces the log by a fetched snapshot, once nothing is being applied. Drops one that is not ahead of `executed`.
+    /// Returns the installed checkpoint and its chain hash.
+    pub(crate) fn install_ready<H: Default>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        executed: Sequence,
+    ) -> Option<(Checkpoint, Hash256)> {
+        self.transfer.take_if(|(transfer, _)| transfer.proof().checkpoint.sequence <= executed);
+        let idle = kernel.apply_asked == kernel.applied && self.installing.is_none();
+        let state = self.arrived.take_if(|_| idle).filter(|state| state.checkpoint.sequence > executed)?;
+        let Checkpointed { checkpoint, chain, .. } = state;
+        self.unapplied.clear();
+        kernel.unanswered.clear();
+        kernel.log_time = Some(checkpoint.log_time);
+        self.installing = Some(Installing { ticket: self.store(kernel, state), index: checkpoint.index, asked: false });
+        Some((checkpoint, chain))
+    }
+
+    /// Restores the state machine from the installed snapshot, once that is durable.
+    pub(crate) fn restore_ready<M, H: Default, E>(&mut self, kernel: &mut Kernel<H>, out: &mut Effects<M, H, E>) {
+        if let Some(installing) = &mut self.installing
+            && !installing.asked
+            && kernel.persist.is_complete(installing.ticket)
+        {
+            installing.asked = true;
+            kernel.apply_asked = installing.index;
+            out.restore(installing.index);
+        }
+    }
+
+    /// Ends the installation if the state machine has reached the snapshot.
+    pub(crate) fn restored(&mut self, through: LogIndex) {
+        self.installing.take_if(|installing| installing.asked && through >= installing.index);
+    }
+
+    /// For an immediate executor: treats the step's write, application and restore as done. Returns whether more may
+    /// follow.
+    pub(crate) fn count_as_done<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<Ticket>) -> bool {
+        if let Some(ticket) = written {
+            kernel.persist.complete(ticket);
+        }
+        let before = kernel.applied;
+        self.restored(kernel.apply_asked);
+        if self.installing.is_none() {
+            kernel.applied = kernel.applied.max(kernel.apply_asked);
+        }
+        written.is_some() || kernel.applied > before
+    }
+}
