@@ -32,7 +32,7 @@ mod any;
 mod command;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
-pub use command::Command;
+pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, Transfer};
 

@@ -8,7 +8,7 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
-use quorumscope_lab::scenario::{Action, Links, NodeVerb, ProtocolName, Run, Scenario, Selector, Step};
+use quorumscope_lab::scenario::{Links, ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 
 const RUNS: u64 = 10_000;
 const NODES: u32 = 5;
@@ -32,7 +32,7 @@ fn begin(scenario: &Scenario) -> Run {
 /// The virtual time from the crash of a leader to the next one.
 fn without_leader(seed: u64) -> Span {
     let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
-    let crash = Step::new(at, Action::Nodes(NodeVerb::Crash, vec![Selector::Leader]));
+    let crash = Step::new(at, StepCommand::Crash(vec![Selector::Leader]));
     let mut run = begin(&scenario(seed, Time(at.0 + 60_000_000), vec![crash]));
     run.run_until(Time(at.0 - 1));
     let old = run.leader();
@@ -47,9 +47,9 @@ fn without_leader(seed: u64) -> Span {
 fn is_disturbed(seed: u64) -> bool {
     let (lonely, rest) = (vec![Selector::Bound("lonely".into())], vec![Selector::Rest]);
     let (from, to) = if seed.is_multiple_of(2) { (rest, lonely) } else { (lonely, rest) };
-    let mut cut = Step::new(CALM, Action::Cut(Links::one_way(from, to)));
+    let mut cut = Step::new(CALM, StepCommand::Cut(Links::one_way(from, to)));
     cut.bind = vec![("lonely".into(), Selector::AnyFollower)];
-    let heal = Step::new(Time(CALM.0 + 5_000_000), Action::Heal);
+    let heal = Step::new(Time(CALM.0 + 5_000_000), StepCommand::Heal);
     let until = Time(CALM.0 + 7_000_000);
     let mut run = begin(&scenario(seed, until, vec![cut, heal]));
     run.run_until(Time(CALM.0 - 1));

@@ -7,7 +7,7 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Span, Time};
-use quorumscope_lab::scenario::{Action, ProtocolName, Run, Scenario, Selector, Step};
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 use quorumscope_lab::sim::{ClientSetup, HANGS, Workload};
 
 const RUNS: u64 = 1_000;
@@ -26,7 +26,7 @@ fn without_answers(nodes: u32, seed: u64) -> Span {
     let workload = Workload::of(10_000, 4, (Span::from_millis(5), Span::from_millis(50)));
     scenario.clients =
         (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(id)) }).collect();
-    let hang = Action::Disk { node: vec![Selector::Leader], latency: (HANGS, HANGS) };
+    let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HANGS, HANGS) };
     scenario.steps = vec![Step::new(at, hang)];
     let mut run = Run::new(&scenario).expect("default settings can run");
     run.set_recording(false);

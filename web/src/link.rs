@@ -7,7 +7,7 @@ use quorumscope_core::few;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, Link};
-use quorumscope_lab::scenario::{Action, Scenario};
+use quorumscope_lab::scenario::{Scenario, StepCommand};
 
 use crate::model::Model;
 use crate::model::cursor::{Place, instant};
@@ -160,8 +160,8 @@ pub fn machine(scenario: &str) -> MachineKind {
 #[must_use]
 pub fn subscribed(scenario: &str) -> Vec<String> {
     let steps = Scenario::from_toml(scenario).map(|scenario| scenario.steps).unwrap_or_default();
-    let asked = steps.into_iter().filter_map(|step| match step.action {
-        Some(Action::Subscribe { keys, .. }) => Some(keys),
+    let asked = steps.into_iter().filter_map(|step| match step.command {
+        Some(StepCommand::Subscribe { keys, .. }) => Some(keys),
         Some(_) | None => None,
     });
     few::distinct(asked.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))

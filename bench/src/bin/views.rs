@@ -10,7 +10,7 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 use quorumscope_lab::keys::Scheme;
-use quorumscope_lab::scenario::{Action, NodeVerb, ProtocolName, Run, Scenario, Selector, Step};
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 use quorumscope_lab::sim::{ClientSetup, Workload};
 
 const RUNS: u64 = 1_000;
@@ -40,7 +40,7 @@ fn begin(scenario: &Scenario) -> Run {
 }
 
 fn crash(at: Time, nodes: &[u32]) -> Step {
-    Step::new(at, Action::Nodes(NodeVerb::Crash, nodes.iter().map(|node| Selector::Node(NodeId(*node))).collect()))
+    Step::new(at, StepCommand::Crash(nodes.iter().map(|node| Selector::Node(NodeId(*node))).collect()))
 }
 
 /// The virtual time from the first timer that runs out to the first commit after it.

@@ -13,71 +13,110 @@ use crate::membership::MembershipChange;
 use crate::protocol::ReadHow;
 use crate::types::{ClientId, NodeId, RecordId, Span};
 
+/// How a command names its targets: by id, or by the selectors of a scenario.
+pub trait Addressing {
+    /// One node.
+    type Node;
+    /// A node, or several nodes that each get the command.
+    type Each;
+    /// A set of nodes.
+    type Nodes;
+    /// A set of nodes and clients.
+    type Ends;
+    /// A network link, or several that each get the command.
+    type Link;
+    /// The groups of a partition.
+    type Groups;
+    /// A message in flight, or several that each get the command.
+    type Message;
+    /// A change of members.
+    type Change;
+}
+
+/// Targets by id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Ids;
+
+impl Addressing for Ids {
+    type Node = NodeId;
+    type Each = NodeId;
+    type Nodes = Vec<NodeId>;
+    type Ends = Vec<Endpoint>;
+    type Link = Direction;
+    type Groups = Vec<Vec<NodeId>>;
+    type Message = RecordId;
+    type Change = MembershipChange;
+}
+
+/// One direction of a network link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Direction {
+    /// The sender.
+    pub from: Endpoint,
+    /// The receiver.
+    pub to: Endpoint,
+}
+
+/// A command that is ready to run.
+pub type Command = CommandOf<Ids>;
+
 /// What a person or a scenario asks the world, or a live cluster, to do.
+///
+/// Digests and wire frames depend on the order of the variants, so a new one goes last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Command {
+pub enum CommandOf<A: Addressing> {
     /// A client proposes an operation, at this node or where it believes the leader to be.
     Propose {
         /// Where; `None` leaves it to the client.
-        to: Option<NodeId>,
+        to: Option<A::Node>,
         /// The operation, encoded for the state machine.
         #[serde(with = "crate::readable")]
         operation: Bytes,
     },
     /// Crash a node.
-    Crash(NodeId),
+    Crash(A::Each),
     /// Start a crashed node from its store.
-    Restart(NodeId),
+    Restart(A::Each),
     /// Stop a node from reacting.
-    Pause(NodeId),
+    Pause(A::Each),
     /// Let a paused node go on.
-    Resume(NodeId),
+    Resume(A::Each),
     /// Fire a node's timer now.
-    Timeout(NodeId),
+    Timeout(A::Each),
     /// Cut one direction of a link.
-    Cut {
-        /// From.
-        from: Endpoint,
-        /// To.
-        to: Endpoint,
-    },
+    Cut(A::Link),
     /// Mend one direction of a link.
-    Mend {
-        /// From.
-        from: Endpoint,
-        /// To.
-        to: Endpoint,
-    },
+    Mend(A::Link),
     /// Only nodes of one group hear each other; clients hear all. Replaces all cuts.
-    Partition(Vec<Vec<NodeId>>),
+    Partition(A::Groups),
     /// Mend all links.
     Heal,
     /// Stop a message on its way.
-    Hold(RecordId),
+    Hold(A::Message),
     /// Lose a message on its way.
-    Drop(RecordId),
+    Drop(A::Message),
     /// Deliver a message now.
-    Deliver(RecordId),
+    Deliver(A::Message),
     /// Send a second copy of a message on its way.
-    Duplicate(RecordId),
+    Duplicate(A::Message),
     /// Move a node's clocks forward.
     Skew {
         /// Which node.
-        node: NodeId,
+        node: A::Each,
         /// By how much.
         by: Span,
     },
     /// Set a node's clock rate, in parts per million of global time.
     Drift {
         /// Which node.
-        node: NodeId,
+        node: A::Each,
         /// The rate.
         rate_ppm: u32,
     },
     /// Set the write latency of a node's disk, uniform between two values.
     Disk {
         /// Which node.
-        node: NodeId,
+        node: A::Each,
         /// Shortest and longest.
         latency: (Span, Span),
     },
@@ -97,36 +136,36 @@ pub enum Command {
         between: (Span, Span),
     },
     /// A node's store is gone; it must be down.
-    LoseDisk(NodeId),
+    LoseDisk(A::Each),
     /// An operator asks a node for other members.
     Reconfigure {
         /// Which node; only the leader changes anything.
-        node: NodeId,
+        node: A::Node,
         /// What.
-        change: MembershipChange,
+        change: A::Change,
     },
     /// Nodes join as edges.
     Subscribe {
         /// Which node is asked: it refuses where it does not lead.
-        node: NodeId,
+        node: A::Node,
         /// Who joins.
-        edges: Vec<NodeId>,
+        edges: A::Nodes,
         /// What they hold: the ranges of these names.
         keys: Vec<String>,
     },
     /// A node makes a snapshot of its state now.
-    Snapshot(NodeId),
+    Snapshot(A::Each),
     /// A leader hands its leadership over.
     Transfer {
         /// Which node is asked: it refuses where it does not lead.
-        from: NodeId,
+        from: A::Node,
         /// The next leader.
-        to: NodeId,
+        to: A::Node,
     },
     /// A client reads beside the log, at this node or where it believes the leader to be.
     Read {
         /// Where; `None` leaves it to the client.
-        to: Option<NodeId>,
+        to: Option<A::Node>,
         /// What the answer must rest on.
         how: ReadHow,
         /// The question, encoded for the state machine.
@@ -136,7 +175,7 @@ pub enum Command {
     /// A client proposes an operation of another class than its own.
     ProposeAs {
         /// Where; `None` leaves it to the client.
-        to: Option<NodeId>,
+        to: Option<A::Node>,
         /// The operation, encoded for the state machine.
         #[serde(with = "crate::readable")]
         operation: Bytes,
@@ -146,18 +185,18 @@ pub enum Command {
     /// Nodes lie from now on; several of them do it together.
     Byzantine {
         /// Who lies.
-        nodes: Vec<NodeId>,
+        nodes: A::Nodes,
         /// How, by name, in the order in which what they send passes through it.
         tricks: Vec<String>,
         /// Whom it is meant for, nodes and clients; nobody named: the run's seed decides.
-        against: Vec<Endpoint>,
+        against: A::Ends,
     },
     /// This client asks, in the place of the one that acts by hand otherwise.
     Ask {
         /// Which client.
         client: ClientId,
         /// Where; `None` leaves it to the client.
-        to: Option<NodeId>,
+        to: Option<A::Node>,
         /// The operation or question, encoded for the state machine.
         #[serde(with = "crate::readable")]
         operation: Bytes,
@@ -166,4 +205,85 @@ pub enum Command {
         /// How it reads beside the log; `None` where it asks through the log.
         how: Option<ReadHow>,
     },
+}
+
+/// Translates targets from one addressing to another. An error says in one line why a target has no translation.
+pub trait Translate<A: Addressing, B: Addressing> {
+    /// One node; `purpose` starts the error if there are several.
+    fn node(&self, node: &A::Node, purpose: &str) -> Result<B::Node, String>;
+    /// The nodes that each get the command.
+    fn each(&self, nodes: &A::Each) -> Result<Vec<B::Each>, String>;
+    /// A set of nodes.
+    fn nodes(&self, nodes: &A::Nodes) -> Result<B::Nodes, String>;
+    /// Nodes and clients, in a command that also names `others`.
+    fn ends(&self, ends: &A::Ends, others: &A::Nodes) -> Result<B::Ends, String>;
+    /// The links that each get the command.
+    fn links(&self, links: &A::Link) -> Result<Vec<B::Link>, String>;
+    /// The groups of a partition.
+    fn groups(&self, groups: &A::Groups) -> Result<B::Groups, String>;
+    /// The messages that each get the command.
+    fn messages(&self, messages: &A::Message) -> Result<Vec<B::Message>, String>;
+    /// A change of members.
+    fn change(&self, change: &A::Change) -> Result<B::Change, String>;
+}
+
+impl<A: Addressing> CommandOf<A> {
+    /// The commands that mean the same in another addressing.
+    ///
+    /// # Errors
+    /// The first target that has no translation.
+    pub fn translate<B: Addressing>(&self, with: &impl Translate<A, B>) -> Result<Vec<CommandOf<B>>, String> {
+        use CommandOf as To;
+        let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(with.each(nodes)?.into_iter().map(make).collect());
+        let links = |links, make: fn(B::Link) -> To<B>| Ok(with.links(links)?.into_iter().map(make).collect());
+        let messages = |which, make: fn(B::Message) -> To<B>| Ok(with.messages(which)?.into_iter().map(make).collect());
+        let asked = |to: &Option<A::Node>| to.as_ref().map(|to| with.node(to, "a request goes to")).transpose();
+        let one = match self {
+            Self::Crash(nodes) => return each(nodes, &To::Crash),
+            Self::Restart(nodes) => return each(nodes, &To::Restart),
+            Self::Pause(nodes) => return each(nodes, &To::Pause),
+            Self::Resume(nodes) => return each(nodes, &To::Resume),
+            Self::Timeout(nodes) => return each(nodes, &To::Timeout),
+            Self::LoseDisk(nodes) => return each(nodes, &To::LoseDisk),
+            Self::Snapshot(nodes) => return each(nodes, &To::Snapshot),
+            Self::Skew { node, by } => return each(node, &|node| To::Skew { node, by: *by }),
+            Self::Drift { node, rate_ppm } => return each(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
+            Self::Disk { node, latency } => return each(node, &|node| To::Disk { node, latency: *latency }),
+            Self::Cut(which) => return links(which, To::Cut),
+            Self::Mend(which) => return links(which, To::Mend),
+            Self::Hold(which) => return messages(which, To::Hold),
+            Self::Drop(which) => return messages(which, To::Drop),
+            Self::Deliver(which) => return messages(which, To::Deliver),
+            Self::Duplicate(which) => return messages(which, To::Duplicate),
+            Self::Partition(groups) => To::Partition(with.groups(groups)?),
+            Self::Heal => To::Heal,
+            Self::Loss { ppm } => To::Loss { ppm: *ppm },
+            Self::Duplication { ppm } => To::Duplication { ppm: *ppm },
+            Self::Latency { between } => To::Latency { between: *between },
+            Self::Propose { to, operation } => To::Propose { to: asked(to)?, operation: operation.clone() },
+            Self::ProposeAs { to, operation, class } => {
+                To::ProposeAs { to: asked(to)?, operation: operation.clone(), class: *class }
+            }
+            Self::Read { to, how, query } => To::Read { to: asked(to)?, how: *how, query: query.clone() },
+            Self::Ask { client, to, operation, class, how } => {
+                To::Ask { client: *client, to: asked(to)?, operation: operation.clone(), class: *class, how: *how }
+            }
+            Self::Reconfigure { node, change } => {
+                To::Reconfigure { change: with.change(change)?, node: with.node(node, "a change of members goes to")? }
+            }
+            Self::Subscribe { node, edges, keys } => To::Subscribe {
+                edges: with.nodes(edges)?,
+                node: with.node(node, "a subscription goes to")?,
+                keys: keys.clone(),
+            },
+            Self::Transfer { from, to } => To::Transfer {
+                from: with.node(from, "leadership is handed over by")?,
+                to: with.node(to, "leadership goes to")?,
+            },
+            Self::Byzantine { nodes, tricks, against } => {
+                To::Byzantine { nodes: with.nodes(nodes)?, tricks: tricks.clone(), against: with.ends(against, nodes)? }
+            }
+        };
+        Ok(vec![one])
+    }
 }

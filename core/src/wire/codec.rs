@@ -117,32 +117,13 @@ fn check_command(command: &Command) -> Result<(), WireError> {
             within("a list of victims", against.len(), MAX_MEMBERS)?;
             tricks.iter().try_for_each(|trick| within("a trick", trick.len(), MAX_NAME_BYTES))
         }
-        Command::Crash(_)
-        | Command::Restart(_)
-        | Command::Pause(_)
-        | Command::Resume(_)
-        | Command::Timeout(_)
-        | Command::Cut { .. }
-        | Command::Mend { .. }
-        | Command::Heal
-        | Command::Hold(_)
-        | Command::Drop(_)
-        | Command::Deliver(_)
-        | Command::Duplicate(_)
-        | Command::Skew { .. }
-        | Command::Drift { .. }
-        | Command::Disk { .. }
-        | Command::Loss { .. }
-        | Command::Duplication { .. }
-        | Command::Latency { .. }
-        | Command::LoseDisk(_)
-        | Command::Snapshot(_)
-        | Command::Transfer { .. } => Ok(()),
         Command::Reconfigure { change, .. } => {
             let lists = [&change.add, &change.promote, &change.remove, &change.observe, &change.demote];
             lists.into_iter().try_for_each(|list| within("a list of nodes", list.len(), MAX_MEMBERS))
         }
         Command::Read { query, .. } => within("a query", query.len(), MAX_OPERATION_BYTES),
+        // The others have a fixed size.
+        _ => Ok(()),
     }
 }
 

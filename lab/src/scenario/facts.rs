@@ -10,10 +10,10 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::record::{Fate, Verdict as Belief};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
-use super::document::{Bound, Commit, Fact, Selector, Told};
+use super::document::{Bound, Commit, Comparison, Fact, Selector, Told};
 use super::properties;
-use super::read_expect::{fate_name, role_name};
 use super::select::{self, Bindings};
+use super::sentence::{fate_name, role_name};
 use super::units::print_instant;
 use crate::check::linearizable::{self, Verdict};
 use crate::check::liveness::Calm;
@@ -90,12 +90,12 @@ impl Scene<'_> {
                     found => Err(format!("{} leads", nobody(found)).into()),
                 }
             }
-            Fact::Role(targets, role) => self.each(targets, |node, face| match face.status.role {
+            Fact::Role { node: targets, is: role } => self.each(targets, |node, face| match face.status.role {
                 found if found == *role => Ok(()),
                 found => Err(format!("{node} is {}", role_name(found))),
             }),
-            Fact::Term { node, is } => self.term(node, *is),
-            Fact::Vote(targets, candidate) => self.vote(targets, candidate.as_ref()),
+            Fact::Term(Comparison { node, is }) => self.term(node, *is),
+            Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
             Fact::Committed(commit) => self.committed(commit, true),
             Fact::NotCommitted(commit) => self.committed(commit, false),
             Fact::State { key, value, on } => self.each(on, |node, face| match face.machine.machine().look(key) {
@@ -122,7 +122,7 @@ impl Scene<'_> {
             },
             Fact::AllAnswered => self.all_answered(),
             Fact::Live => self.live(),
-            Fact::Snapshot { node, is } => self.snapshot(node, *is),
+            Fact::Snapshot(Comparison { node, is }) => self.snapshot(node, *is),
             Fact::Convicted(culprits) => self.convicted(culprits),
             Fact::Told { operation, is } => self.told(operation, is),
             Fact::Early { operation, is } => self.early(operation, *is),
@@ -182,10 +182,10 @@ impl Scene<'_> {
         Err(format!("{names} {leads} the highest term").into())
     }
 
-    fn snapshot(&self, targets: &[Selector], is: Bound<LogIndex>) -> Result<(), Why> {
+    fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Why> {
         self.each(targets, |node, face| {
             let found = face.snapshot;
-            match (is.fits(found), found) {
+            match (is.fits(found.0), found) {
                 (true, _) => Ok(()),
                 (false, LogIndex::ZERO) => Err(format!("{node} has no snapshot")),
                 (false, found) => Err(format!("the snapshot of {node} ends at index {found}")),
@@ -201,8 +201,8 @@ impl Scene<'_> {
         })
     }
 
-    fn term(&self, targets: &[Selector], is: Bound<Term>) -> Result<(), Why> {
-        let fits = |term: Term| is.fits(term);
+    fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Why> {
+        let fits = |term: Term| is.fits(term.0);
         if targets.is_empty() {
             let highest = select::live(self.simulation).map(|(_, face)| face.status.term).max().unwrap_or_default();
             return if fits(highest) { Ok(()) } else { Err(format!("the highest term is {}", highest.0).into()) };
@@ -280,7 +280,7 @@ impl Scene<'_> {
         asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("nobody asked \"{operation}\"").into())
     }
 
-    fn counted(&self, what: &str, is: Bound<u64>) -> Result<(), Why> {
+    fn counted(&self, what: &str, is: Bound) -> Result<(), Why> {
         let count = self.simulation.coverage().iter().find(|(name, _)| *name == what).map_or(0, |(_, count)| count);
         if is.fits(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
     }

@@ -5,6 +5,7 @@
 //! The words for roles are those that people use for each protocol.
 
 use quorumscope_core::record::Role;
+use quorumscope_core::rules::Rule;
 
 use super::document::ProtocolName;
 use super::error::unknown;
@@ -13,20 +14,53 @@ use crate::adversary::Trick;
 use crate::check::property;
 use crate::sim::Coverage;
 
-/// Roles by the names that a protocol's papers and people give them; the first name of a role is the usual one.
-pub(super) fn roles(protocol: ProtocolName) -> &'static [(&'static str, Role)] {
-    protocol.spec().roles
+/// Finds a word in a protocol's vocabulary. The error lists the vocabulary, or names the nearest word.
+fn find(
+    protocol: ProtocolName,
+    what: &str,
+    word: &str,
+    words: fn(ProtocolName) -> Vec<&'static str>,
+) -> Result<usize, String> {
+    let its = words(protocol);
+    match its.iter().position(|known| *known == word) {
+        Some(index) => Ok(index),
+        None if ProtocolName::ALL.into_iter().any(|other| words(other).contains(&word)) => {
+            Err(missing(protocol, what, word, its.into_iter()))
+        }
+        None => Err(unknown(what, word, its)),
+    }
 }
 
-/// The role of this name, or one line that says which there are.
 pub(super) fn role(protocol: ProtocolName, word: &str) -> Result<Role, String> {
-    let names = || roles(protocol).iter().map(|(name, _)| *name);
-    let of_another = ProtocolName::ALL.into_iter().any(|other| roles(other).iter().any(|(name, _)| *name == word));
-    match roles(protocol).iter().find(|(name, _)| *name == word) {
-        Some((_, role)) => Ok(*role),
-        None if of_another => Err(missing(protocol, "role", word, names())),
-        None => Err(unknown("role", word, names().collect::<Vec<_>>())),
+    let index = find(protocol, "role", word, |protocol| protocol.spec().roles.iter().map(|(name, _)| *name).collect())?;
+    Ok(protocol.spec().roles[index].1)
+}
+
+pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), String> {
+    let counters = |protocol| Coverage::NAMES.iter().copied().filter(|name| has_counter(protocol, name)).collect();
+    find(protocol, "counter", word, counters).map(drop)
+}
+
+pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
+    find(protocol, "kind of message", word, ProtocolName::kinds).map(drop)
+}
+
+pub(super) fn trick(protocol: ProtocolName, word: &str) -> Result<(), String> {
+    find(protocol, "trick", word, |protocol| Trick::of(protocol).map(Trick::name).collect()).map(drop)
+}
+
+/// The protocol of this name, or one line that says which there are.
+pub fn protocol(word: &str) -> Result<ProtocolName, String> {
+    let known = ProtocolName::ALL.map(ProtocolName::name);
+    match ProtocolName::named(word) {
+        Some(protocol) => Ok(protocol),
+        None => Err(unknown("protocol", word, known)),
     }
+}
+
+/// The rule of this name, or one line that names the nearest.
+pub fn rule(word: &str) -> Result<Rule, String> {
+    Rule::named(word).ok_or_else(|| unknown("rule", word, Rule::ALL.map(Rule::name)))
 }
 
 /// The property of this name, or one line that says which there are.
@@ -51,28 +85,6 @@ pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, Stri
 /// The properties by which a run of this protocol is judged, as scenarios write them.
 pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
     properties::all().filter(move |property| has_property(protocol, property)).map(properties::slug)
-}
-
-/// The counter of this name, or one line that says which there are.
-pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
-    let its = || Coverage::NAMES.iter().copied().filter(|counter| has_counter(protocol, counter));
-    match Coverage::NAMES.iter().copied().find(|counter| *counter == word) {
-        Some(counter) if has_counter(protocol, counter) => Ok(counter),
-        Some(counter) => Err(missing(protocol, "counter", counter, its())),
-        None => Err(unknown("counter", word, its().collect::<Vec<_>>())),
-    }
-}
-
-/// The kind of message of this name, or one line that says which there are.
-pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
-    let its = protocol.kinds();
-    match its.iter().find(|kind| **kind == word) {
-        Some(kind) => Ok(kind),
-        None if ProtocolName::all_kinds().contains(&word) => {
-            Err(missing(protocol, "kind of message", word, its.into_iter()))
-        }
-        None => Err(unknown("kind of message", word, its)),
-    }
 }
 
 fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterator<Item = &'a str>) -> String {
@@ -178,7 +190,7 @@ mod tests {
     }
 
     fn counter_is(protocol: ProtocolName, word: &str) -> bool {
-        counter(protocol, word) == Ok(word)
+        counter(protocol, word).is_ok()
     }
 
     /// A counter that a name in [`has_counter`] no longer means would count as one of every protocol.

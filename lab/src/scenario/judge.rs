@@ -7,10 +7,10 @@
 
 use quorumscope_core::types::Time;
 
-use super::document::{Action, Expect, Fact, Scenario, Step, When};
+use super::document::{Expect, Fact, Scenario, Step, When};
 use super::facts::{Scene, Why};
+use super::sentence;
 use super::units::print_instant;
-use super::{print, sentence};
 
 /// What became of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Judge {
         let open =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
         let expect = &scenario.expect;
-        let own = expect.iter().map(|expect| open(print::expect_text(expect), sentence::expectation(expect)));
+        let own = expect.iter().map(|expect| open(expect.text(), sentence::expectation(expect)));
         let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_by(step)?)));
         let of_steps = steps.map(|(step, facts)| open(step.text(), sentence::at_step(step, facts)));
         let watched = expect.iter().filter(|expect| is_watched(expect)).count();
@@ -139,7 +139,7 @@ impl Judge {
 
 /// What a step expects, if that is what it is for.
 fn expected_by(step: &Step) -> Option<&[Fact]> {
-    if let Some(Action::Expect(facts)) = &step.action { Some(facts) } else { None }
+    (!step.expect.is_empty()).then_some(&step.expect)
 }
 
 fn settle(result: &mut ExpectationResult, at: Time, held: Option<bool>, detail: String) {

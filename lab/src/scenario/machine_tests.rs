@@ -38,8 +38,10 @@ fn a_read_by_name_survives_print_and_read_and_is_asked_for_by_hand() {
     assert_eq!(Scenario::from_toml(&printed).as_ref(), Ok(&scenario));
     let mut by_hand = Run::new(&scenario).expect("it can run");
     by_hand.run_until(Time(2_500_000));
-    let Some(Action::Read { query, how, .. }) = scenario.steps[1].action.clone() else { panic!("the second reads") };
-    by_hand.command(Command::Read { to: None, how, query: query.encode() }).expect("a client can ask");
+    let Some(StepCommand::Read { query, how, .. }) = scenario.steps[1].command.clone() else {
+        panic!("the second reads")
+    };
+    by_hand.command(Command::Read { to: None, how, query }).expect("a client can ask");
     let elsewhere = AnyCommand::look(MachineKind::Cluster, "epoch").expect("a name").encode();
     let changes = AnyCommand::read(MachineKind::Workflow, "update case c1 v2 done").expect("a command").encode();
     for query in [elsewhere, changes] {

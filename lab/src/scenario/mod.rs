@@ -13,19 +13,17 @@ mod document;
 mod draw;
 mod error;
 mod facts;
+mod file;
 mod has;
 mod judge;
 #[cfg(test)]
 mod machine_tests;
-mod network;
-mod own;
-mod print;
+#[cfg(test)]
+mod network_tests;
+#[cfg(test)]
+mod own_tests;
 pub mod profile;
 mod properties;
-mod read;
-mod read_expect;
-mod read_liar;
-mod read_step;
 #[cfg(test)]
 mod reference_tests;
 #[cfg(test)]
@@ -33,29 +31,28 @@ mod refusal_tests;
 mod run;
 mod select;
 mod sentence;
-mod settings;
 pub mod share;
 pub(crate) mod sweep;
-mod table;
 #[cfg(test)]
 mod tests;
 mod units;
-mod wait;
+#[cfg(test)]
+mod wait_tests;
 
 use quorumscope_core::few;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 pub use document::{
-    Action, Bound, Commit, Cue, Expect, Fact, Links, MAX_CLIENTS, MAX_NODES, MessageVerb, NodeVerb, Pattern,
-    ProtocolName, Scenario, Selector, Step, Targets, Told, Wait, When, Which,
+    Bound, Change, Commit, Comparison, Cue, Expect, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES, Pattern, ProtocolName,
+    Scenario, Selector, Selectors, Step, StepCommand, Targets, Told, Wait, When, Which,
 };
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
-pub use has::{properties_of, property};
+pub use file::MAX_DOCUMENT_BYTES;
+pub use has::{properties_of, property, protocol, rule};
 pub use judge::ExpectationResult;
 pub use properties::slug;
-pub use read::{MAX_DOCUMENT_BYTES, protocol, rule};
 pub use run::{Run, RunError};
 pub use units::read_span;
 
@@ -63,6 +60,12 @@ use crate::keys::Scheme;
 use crate::protocols::Settings;
 pub use crate::protocols::is_kind;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
+
+/// How long a sync takes where the scenario says nothing: a solid-state disk.
+const DEFAULT_DISK: (Span, Span) = (Span(500), Span(2_000));
+
+/// When a run ends that does not say when.
+const DEFAULT_UNTIL: Time = Time(10_000_000);
 
 impl Scenario {
     /// A run of so many nodes without steps, with one client that acts by hand.
@@ -76,9 +79,9 @@ impl Scenario {
             voters: (1..=nodes.clamp(1, MAX_NODES)).map(NodeId).collect(),
             zones: Vec::new(),
             seed,
-            until: read::DEFAULT_UNTIL,
+            until: DEFAULT_UNTIL,
             network: Network::default(),
-            disk: read::DEFAULT_DISK,
+            disk: DEFAULT_DISK,
             machine: MachineSetup::default(),
             settings: Settings::default(),
             signer: Scheme::Real,
@@ -96,13 +99,13 @@ impl Scenario {
     /// # Errors
     /// One line: where, what is wrong, and what would be right.
     pub fn from_toml(text: &str) -> Result<Self, ScenarioError> {
-        read::read(text)
+        file::read(text)
     }
 
     /// Writes the document in its canonical form.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        print::print(self)
+        file::write::scenario(self)
     }
 
     /// What the run starts from.
@@ -148,14 +151,14 @@ impl Scenario {
 impl Step {
     /// A step that does something at a time.
     #[must_use]
-    pub fn new(at: Time, action: Action) -> Self {
-        Self { at, after: None, wait: None, bind: Vec::new(), action: Some(action) }
+    pub fn new(at: Time, command: StepCommand) -> Self {
+        Self { at, after: None, wait: None, bind: Vec::new(), command: Some(command), expect: Vec::new() }
     }
 
     /// The step in one line, for people.
     #[must_use]
     pub fn text(&self) -> String {
-        print::step_text(self)
+        file::write::step_text(self)
     }
 }
 
@@ -163,6 +166,6 @@ impl Expect {
     /// The expectation in one line, for people.
     #[must_use]
     pub fn text(&self) -> String {
-        print::expect_text(self)
+        file::write::expect_text(self)
     }
 }

@@ -280,7 +280,7 @@ impl Default for Plan {
             drop_ppm: 0,
             duplicate_ppm: 0,
             latency: Network::default().latency,
-            disk: super::read::DEFAULT_DISK,
+            disk: super::DEFAULT_DISK,
             slow_disk: (Span::from_millis(20), Span::from_millis(200)),
             crashes: 0,
             downtime: (Span::from_millis(50), Span::from_millis(1_500)),

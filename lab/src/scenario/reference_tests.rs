@@ -4,7 +4,8 @@
 //! word that the reader knows must stand in it. Prose is not judged.
 
 use super::document::Selector;
-use super::{ProtocolName, Run, Scenario, has, network, own, properties, read, read_expect, read_step, settings, wait};
+use super::file::{forms, setup, steps};
+use super::{ProtocolName, Run, Scenario, properties};
 use crate::adversary::Trick;
 
 const REFERENCE: &str = include_str!("../../../docs/scenarios.md");
@@ -36,21 +37,21 @@ fn every_example_of_the_reference_is_read_and_does_what_it_expects() {
 
 #[test]
 fn every_word_of_a_scenario_stands_in_the_reference() {
-    let words = read::KEYS
+    let words = setup::KEYS
         .into_iter()
-        .chain(ProtocolName::ALL.into_iter().flat_map(settings::keys))
-        .chain(network::KEYS)
-        .chain(read::CLIENT)
-        .chain(read_step::KEYS)
-        .chain(read_expect::KEYS)
-        .chain(own::keys(ProtocolName::Raft))
-        .chain(wait::MESSAGE)
-        .chain([own::COMMITTED, wait::ANY])
-        .chain(Selector::WORDS);
+        .chain(ProtocolName::ALL.into_iter().flat_map(setup::settings_keys))
+        .chain(setup::NETWORK)
+        .chain(setup::CLIENT)
+        .chain(steps::keys())
+        .chain(steps::fact_keys().iter().copied().chain(steps::TIMES))
+        .chain(setup::node_keys(ProtocolName::Raft))
+        .chain(steps::MESSAGE)
+        .chain(["committed", steps::ANY])
+        .chain(Selector::WORDS.map(|(word, _)| word));
     let words = words.chain(Trick::ALL.into_iter().map(Trick::name));
     let words = words.chain(ProtocolName::all_kinds());
-    let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| has::roles(protocol).iter().map(|(name, _)| *name));
-    let words = words.chain(roles).chain([read_expect::NOBODY]).map(String::from);
+    let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.spec().roles.iter().map(|(name, _)| *name));
+    let words = words.chain(roles).chain([forms::NOBODY]).map(String::from);
     for word in words.chain(properties::all().map(properties::slug)) {
         assert!(REFERENCE.contains(&format!("`{word}`")), "docs/scenarios.md does not say what `{word}` is");
     }

@@ -4,8 +4,9 @@ use core::ops::Range;
 
 use toml::de::{DeTable, DeValue};
 
+use super::file::{setup, steps};
 use super::tests::FULL;
-use super::{ProtocolName, Run, Scenario, network, own, read, read_expect, read_step, settings};
+use super::{ProtocolName, Run, Scenario};
 
 /// The line of a step's or an expectation's only word comes after these.
 fn head(protocol: &str, nodes: &str) -> String {
@@ -255,18 +256,18 @@ fn what_makes_sense_alone_and_not_together_is_refused_with_its_line() {
 #[test]
 fn every_key_with_a_wrong_value_is_named_with_its_line() {
     let tables: [(&str, &str, &[&str]); 12] = [
-        ("raft", "", &read::KEYS),
-        ("raft", "[network]", &network::KEYS),
-        ("raft", "[protocol-config]", &settings::keys(ProtocolName::Raft)),
-        ("pbft", "[protocol-config]", &settings::keys(ProtocolName::Pbft)),
-        ("hotstuff", "[protocol-config]", &settings::keys(ProtocolName::HotStuff)),
-        ("hybrid", "[protocol-config]", &settings::keys(ProtocolName::Hybrid)),
-        ("raft", "[logs]", &["n1", own::COMMITTED]),
-        ("raft", "[node.n2]", &own::keys(ProtocolName::Raft)),
-        ("raft", "[[client]]", &read::CLIENT),
-        ("raft", "[[step]]", &read_step::KEYS),
+        ("raft", "", &setup::KEYS),
+        ("raft", "[network]", &setup::NETWORK),
+        ("raft", "[protocol-config]", &setup::settings_keys(ProtocolName::Raft)),
+        ("pbft", "[protocol-config]", &setup::settings_keys(ProtocolName::Pbft)),
+        ("hotstuff", "[protocol-config]", &setup::settings_keys(ProtocolName::HotStuff)),
+        ("hybrid", "[protocol-config]", &setup::settings_keys(ProtocolName::Hybrid)),
+        ("raft", "[logs]", &["n1", "committed"]),
+        ("raft", "[node.n2]", &setup::node_keys(ProtocolName::Raft)),
+        ("raft", "[[client]]", &setup::CLIENT),
+        ("raft", "[[step]]", &steps::keys()),
         ("raft", "[[expect]]", &["at", "by", "always"]),
-        ("raft", "[[expect]]\nat = \"1s\"", read_expect::FACTS),
+        ("raft", "[[expect]]\nat = \"1s\"", steps::fact_keys()),
     ];
     for (protocol, table, keys) in tables {
         for key in keys {
@@ -286,7 +287,7 @@ fn values<'t>(text: &str, table: &'t DeTable<'_>, all: &mut Vec<(&'t str, Range<
         if text[..value.span().start].trim_end().ends_with('=') {
             all.push((key.get_ref(), value.span()));
         }
-        for element in read_step::list(value) {
+        for element in value.get_ref().as_array().map_or(core::slice::from_ref(value), |list| &list[..]) {
             if let DeValue::Table(table) = element.get_ref() {
                 values(text, table, all);
             }

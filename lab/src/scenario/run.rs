@@ -18,7 +18,7 @@ use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
 
 use super::act::{self, Filter};
-use super::document::{Action, MessageVerb, Scenario, Step, Which};
+use super::document::{Scenario, Step};
 use super::error::ScenarioError;
 use super::facts::Scene;
 use super::judge::{ExpectationResult, Judge};
@@ -52,7 +52,7 @@ pub struct Run {
 /// A pattern that also means messages that leave later.
 #[derive(Clone)]
 struct Lasting {
-    verb: MessageVerb,
+    command: act::MessageCommand,
     filter: Filter,
     until: Time,
 }
@@ -262,10 +262,10 @@ impl Run {
     /// A command that cannot be carried out changes nothing and says why.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         let now = self.simulation.now();
-        let action = act::action_of(&command).map_err(CommandError::Value)?;
+        let written = act::as_step(command).map_err(CommandError::Value)?;
         let pending = self.simulation.next_event_at().is_some_and(|at| at <= now);
         let after = pending.then(|| self.simulation.events());
-        let commands = act::commands(&self.simulation, &self.bindings, &action).map_err(CommandError::Value)?;
+        let commands = act::commands(&self.simulation, &self.bindings, &written).map_err(CommandError::Value)?;
         let before = self.simulation.clone();
         for command in &commands {
             if let Err(error) = self.simulation.command(command) {
@@ -273,7 +273,7 @@ impl Run {
                 return Err(error);
             }
         }
-        let step = Step { after, ..Step::new(now, action) };
+        let step = Step { after, ..Step::new(now, written) };
         let scenario = Arc::make_mut(&mut self.scenario);
         scenario.steps.insert(self.next, step);
         self.next += 1;
@@ -359,30 +359,29 @@ impl Run {
             let meant = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
             self.bindings.insert(name.clone(), meant);
         }
-        let Some(action) = &step.action else { return Ok(()) };
-        if let Action::Expect(facts) = action {
+        if !step.expect.is_empty() {
             let scene = Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm };
-            self.judge.step(&self.scenario, place, facts, &scene);
-            return Ok(());
+            self.judge.step(&self.scenario, place, &step.expect, &scene);
         }
-        let begins = disturbs(action, self.simulation.now()).unwrap_or_default();
+        let Some(written) = &step.command else { return Ok(()) };
+        let begins = disturbs(written, self.simulation.now()).unwrap_or_default();
         self.calm.begins = self.calm.begins.max(begins);
-        let commands = act::commands(&self.simulation, &self.bindings, action)?;
-        let by_pattern = matches!(action, Action::Messages(_, Which::Pattern(_)));
+        let commands = act::commands(&self.simulation, &self.bindings, written)?;
+        let by_pattern = act::pattern_of(written);
         for command in &commands {
             match self.simulation.command(command) {
                 // One command of a pattern may take away what the next one meant.
-                Err(CommandError::NoMessage(_)) if by_pattern => {}
+                Err(CommandError::NoMessage(_)) if by_pattern.is_some() => {}
                 other => other.map_err(|error| error.to_string())?,
             }
         }
-        if let Action::Messages(verb, Which::Pattern(pattern)) = action
+        if let Some((pattern, command)) = by_pattern
             && let Some(lasting) = pattern.lasting
         {
             let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
             // What this step has treated itself is not treated again.
             self.simulation.take_passing();
-            self.lasting.push(Lasting { verb: *verb, filter, until: self.simulation.now() + lasting });
+            self.lasting.push(Lasting { command, filter, until: self.simulation.now() + lasting });
         }
         Ok(())
     }
@@ -399,7 +398,7 @@ impl Run {
         for passing in left {
             if let Some(lasting) = self.lasting.iter().find(|lasting| lasting.filter.fits(passing)) {
                 // A message that is gone already needs no treatment.
-                let _ = self.simulation.command(&act::message_command(lasting.verb, passing.name.0));
+                let _ = self.simulation.command(&(lasting.command)(passing.name.0));
             }
         }
     }

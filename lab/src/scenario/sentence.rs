@@ -1,17 +1,13 @@
 //! How is an expectation told to people who do not write scenarios?
 //!
 //! As a sentence without quotes, brackets and field names. What a scenario file
-//! says of it is in `print`, whether it holds is found in `facts`.
+//! says of it is in `file`, whether it holds is found in `facts`.
 
-use core::fmt::Display;
-
-use quorumscope_core::record::Fate;
+use quorumscope_core::record::{Fate, Role};
 use quorumscope_core::types::Span;
 
-use super::document::{Bound, Commit, Expect, Fact, Selector, Step, Told, When};
-use super::read_expect::role_name;
+use super::document::{Bound, Commit, Comparison, Cue, Expect, Fact, Pattern, Selector, Step, Told, Wait, When};
 use super::units::print_span;
-use super::wait;
 use crate::text;
 
 /// The whole expectation: when, and what.
@@ -28,7 +24,7 @@ pub(super) fn expectation(expect: &Expect) -> String {
 pub(super) fn at_step(step: &Step, expected: &[Fact]) -> String {
     let when = match &step.wait {
         None => format!("at {}", time_text(Span(step.at.0))),
-        Some(wait) => wait::text(wait),
+        Some(wait) => wait_text(wait),
     };
     let mut letters = when.chars();
     let first = letters.next().map(|letter| letter.to_ascii_uppercase());
@@ -55,12 +51,12 @@ fn fact(fact: &Fact) -> String {
         Fact::Leaders(count) => format!("{count} nodes lead"),
         Fact::Leader(node) => format!("{} leads", one(node)),
         Fact::NotLeader(node) => format!("somebody leads, and not {}", one(node)),
-        Fact::Role(nodes, role) => format!("{}: {}", all_of(nodes, "all nodes"), role_name(*role)),
-        Fact::Term { node, is } => {
+        Fact::Role { node: nodes, is: role } => format!("{}: {}", all_of(nodes, "all nodes"), role_name(*role)),
+        Fact::Term(Comparison { node, is }) => {
             let whose = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
-            format!("term{whose}: {}", bound(is, |term| term.0))
+            format!("term{whose}: {}", bound(is))
         }
-        Fact::Vote(node, candidate) => {
+        Fact::Vote { node, is: candidate } => {
             let candidate = candidate.as_ref().map_or_else(|| "nobody".into(), one);
             format!("{} voted for {candidate}", all_of(node, "all nodes"))
         }
@@ -91,12 +87,8 @@ fn fact(fact: &Fact) -> String {
         Fact::Linearizable => "what clients saw fits one order of all operations".into(),
         Fact::AllAnswered => "every request has an answer that its client believes".into(),
         Fact::Live => "once all is calm, somebody leads and something is committed in time".into(),
-        Fact::Snapshot { node, is } => {
-            format!(
-                "the snapshots of {} end at entry {}",
-                all_of(node, "all running nodes"),
-                bound(is, |index| index.0)
-            )
+        Fact::Snapshot(Comparison { node, is }) => {
+            format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound(is))
         }
         Fact::Convicted(nodes) => format!("convicted of lies: {}, and nobody else", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
@@ -106,7 +98,7 @@ fn fact(fact: &Fact) -> String {
             Told::Unknown => format!("nobody can tell whether {operation} happened"),
             Told::Early => format!("{operation} was answered early"),
         },
-        Fact::Counted { what, is } => format!("{what}: {}", bound(is, |count| *count)),
+        Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
         Fact::Early { operation, is } => match is {
             Fate::Open => format!("{operation} was answered early, and it is open what becomes of it"),
             Fate::Safe => format!("{operation} was answered early, and is safe"),
@@ -115,11 +107,11 @@ fn fact(fact: &Fact) -> String {
     }
 }
 
-fn bound<T, N: Display>(is: &Bound<T>, number: impl Fn(&T) -> N) -> String {
+fn bound(is: &Bound) -> String {
     match is {
-        Bound::Exactly(wanted) => number(wanted).to_string(),
-        Bound::AtLeast(wanted) => format!("{} or more", number(wanted)),
-        Bound::AtMost(wanted) => format!("{} or less", number(wanted)),
+        Bound::Exactly(wanted) => wanted.to_string(),
+        Bound::AtLeast(wanted) => format!("{wanted} or more"),
+        Bound::AtMost(wanted) => format!("{wanted} or less"),
     }
 }
 
@@ -154,6 +146,52 @@ fn one(selector: &Selector) -> String {
 /// All that are named, or these words where nobody is.
 pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
     if targets.is_empty() { nobody.to_owned() } else { targets.iter().map(one).collect::<Vec<_>>().join(", ") }
+}
+
+/// What a step waits for, as part of a sentence.
+pub(super) fn wait_text(wait: &Wait) -> String {
+    let cue = match &wait.cue {
+        Some(Cue::Facts(awaited)) => {
+            format!("{} {}", if wait.delay > Span(0) { "after" } else { "when" }, facts(awaited))
+        }
+        Some(Cue::Message { arrives, pattern }) => {
+            format!("after {} {}", message_text(pattern), if *arrives { "arrived" } else { "was sent" })
+        }
+        None => "after the step before".into(),
+    };
+    if wait.delay > Span(0) { format!("{} {cue}", time_text(wait.delay)) } else { cue }
+}
+
+/// A message by what a pattern says of it.
+pub(super) fn message_text(pattern: &Pattern) -> String {
+    let kind = pattern.kind.as_deref().unwrap_or("message");
+    let side = |word: &str, ends: &[Selector]| match ends.is_empty() {
+        true => String::new(),
+        false => format!(" {word} {}", all_of(ends, "")),
+    };
+    format!("{kind}{}{}", side("from", &pattern.from), side("to", &pattern.to))
+}
+
+/// A role's name.
+pub(super) fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Follower => "follower",
+        Role::PreCandidate => "pre-candidate",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+        Role::Learner => "learner",
+        Role::Observer => "observer",
+        Role::Edge => "edge",
+    }
+}
+
+/// The name of what became of an early answer.
+pub(super) fn fate_name(fate: Fate) -> &'static str {
+    match fate {
+        Fate::Open => "open",
+        Fate::Safe => "safe",
+        Fate::Lost => "lost",
+    }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document::Scenario;
 use super::error::ScenarioError;
-use super::read::MAX_DOCUMENT_BYTES;
+use super::file::MAX_DOCUMENT_BYTES;
 
 /// The version of the engine in this build: runs of another one may differ.
 pub const ENGINE: &str = env!("CARGO_PKG_VERSION");

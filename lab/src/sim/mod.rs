@@ -54,7 +54,6 @@ pub use disk::HANGS;
 pub(crate) use disk::lowest_changed;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
-pub(crate) use given::check as check_given;
 pub use given::{Impossible, MAX_GIVEN};
 pub(crate) use network::choose_copy;
 pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};

@@ -5,7 +5,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::protocols::raft::{Snapshots, Switches};
-use quorumscope_core::record::{Body, Command, Endpoint, Fate, Record, Verdict};
+use quorumscope_core::record::{Body, Command, Direction, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Span, Time};
 
@@ -63,7 +63,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         6 => Command::Pause(node(rng)),
         7 | 8 => Command::Resume(node(rng)),
         9 => Command::Timeout(node(rng)),
-        10 => Command::Cut { from: end(rng), to: end(rng) },
+        10 => Command::Cut(Direction { from: end(rng), to: end(rng) }),
         11 => Command::Partition(vec![vec![node(rng)]]),
         12 | 13 => Command::Heal,
         14 => Command::Hold(message(rng)),
@@ -75,7 +75,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         21 => Command::Disk { node: node(rng), latency: (Span(500), Span(1_000 + rng.below(30_000))) },
         22 => Command::LoseDisk(node(rng)),
         24 | 25 => Command::Snapshot(node(rng)),
-        23 => Command::Mend { from: end(rng), to: end(rng) },
+        23 => Command::Mend(Direction { from: end(rng), to: end(rng) }),
         26..=28 => {
             let (whom, mut change) = (vec![node(rng)], MembershipChange::default());
             let MembershipChange { add, promote, remove, observe, demote, edge: _ } = &mut change;
@@ -206,7 +206,7 @@ fn a_command_that_makes_no_sense_is_an_error_and_changes_nothing() {
         Command::Loss { ppm: 1_000_001 },
         Command::Latency { between: (Span(2), Span(1)) },
         Command::Propose { to: None, operation: bytes::Bytes::from_static(b"\xff") },
-        Command::Cut { from: Endpoint::Client(ClientId(7)), to: Endpoint::Node(NodeId(1)) },
+        Command::Cut(Direction { from: Endpoint::Client(ClientId(7)), to: Endpoint::Node(NodeId(1)) }),
         Command::Partition(vec![vec![NodeId(4)]]),
     ];
     for command in nonsense {
@@ -255,7 +255,9 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
             // Nobody hears the client any more: nothing is known.
             for node in nodes {
                 let to = Endpoint::Node(node);
-                simulation.command(&Command::Cut { from: Endpoint::Client(ClientId(1)), to }).expect("known");
+                simulation
+                    .command(&Command::Cut(Direction { from: Endpoint::Client(ClientId(1)), to }))
+                    .expect("known");
             }
         } else {
             // Followers without a leader refuse.
@@ -286,7 +288,7 @@ fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
         simulation.run_until(Time(1_500_000));
         for node in [1, 2, 3].map(NodeId) {
             let (from, to) = (Endpoint::Client(ClientId(2)), Endpoint::Node(node));
-            simulation.command(&Command::Cut { from, to }).expect("known");
+            simulation.command(&Command::Cut(Direction { from, to })).expect("known");
         }
         simulation.run_until(Time(3_500_000));
         simulation.command(&Command::Heal).expect("it mends all links");

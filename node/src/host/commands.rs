@@ -11,7 +11,7 @@ use quorumscope_core::event::{ChangeRefusal, TransferRefusal};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
-use quorumscope_core::record::{Command, Endpoint};
+use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Code, Problem};
 
@@ -30,13 +30,13 @@ impl Owner {
             Command::Transfer { from, to } => self.transfer(from, to).await?,
             Command::Reconfigure { node, change } => self.change_members(node, change).await?,
             Command::Read { to, how, query } => self.read(to, how, &query)?,
-            Command::Cut { from, to } => {
+            Command::Cut(Direction { from, to }) => {
                 self.known(from)?;
                 self.known(to)?;
                 self.cut.insert((from, to));
                 self.record_cuts();
             }
-            Command::Mend { from, to } => {
+            Command::Mend(Direction { from, to }) => {
                 self.cut.remove(&(from, to));
                 self.record_cuts();
             }
@@ -45,21 +45,7 @@ impl Owner {
                 self.cut.clear();
                 self.record_cuts();
             }
-            Command::Hold(_)
-            | Command::Drop(_)
-            | Command::Deliver(_)
-            | Command::Duplicate(_)
-            | Command::Skew { .. }
-            | Command::Drift { .. }
-            | Command::Disk { .. }
-            | Command::Loss { .. }
-            | Command::Duplication { .. }
-            | Command::Latency { .. }
-            | Command::LoseDisk(_)
-            | Command::ProposeAs { .. }
-            | Command::Ask { .. }
-            | Command::Byzantine { .. }
-            | Command::Subscribe { .. } => {
+            _ => {
                 return Err(Code::NotSupported.with("native nodes cannot do this; a simulation can"));
             }
         }

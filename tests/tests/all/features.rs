@@ -14,7 +14,7 @@ use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_lab::scenario::{
-    Action, Links, MessageVerb, NodeVerb, Pattern, ProtocolName, Run, Scenario, Selector, Step, Which,
+    Change, Links, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand, Which,
 };
 
 fn teaching(name: &str) -> Scenario {
@@ -35,9 +35,23 @@ type Case = (&'static str, &'static str, fn(&mut Scenario));
 /// Changes the texts of all commands.
 fn retell(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
     let kind = scenario.machine.kind;
+    edit_operations(scenario, |operation| {
+        *operation = AnyCommand::read(kind, &tell(&operation.to_string())).expect("a command")
+    });
+}
+
+/// Changes the operation of every proposal.
+fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand)) {
     for step in &mut scenario.steps {
-        if let Some(Action::Propose { operation, .. }) = &mut step.action {
-            *operation = AnyCommand::read(kind, &tell(&operation.to_string())).expect("a command");
+        if let Some(
+            StepCommand::Propose { operation, .. }
+            | StepCommand::ProposeAs { operation, .. }
+            | StepCommand::Ask { operation, how: None, .. },
+        ) = &mut step.command
+        {
+            let mut decoded = AnyCommand::decode(operation).expect("a command");
+            edit(&mut decoded);
+            *operation = decoded.encode();
         }
     }
 }
@@ -45,18 +59,18 @@ fn retell(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
 /// Entries leave the leader only after as long as its disk takes for them, as if it wrote first and sent then.
 fn write_before_sending(scenario: &mut Scenario) {
     let entries = |lasting| {
-        let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries"));
+        let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries".into()));
         Which::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
-    let hold = Action::Messages(MessageVerb::Hold, entries(Some(Span::from_millis(260))));
-    let deliver = Action::Messages(MessageVerb::Deliver, entries(None));
+    let hold = StepCommand::Hold(entries(Some(Span::from_millis(260))));
+    let deliver = StepCommand::Deliver(entries(None));
     scenario.steps.extend([Step::new(Time(1_490_000), hold), Step::new(Time(1_770_000), deliver)]);
     scenario.steps.sort_by_key(|step| step.at);
 }
 
 /// Nobody lies.
 fn honest(scenario: &mut Scenario) {
-    scenario.steps.retain(|step| !matches!(step.action, Some(Action::Byzantine { .. })));
+    scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
 const CASES: [Case; 72] = [
@@ -87,11 +101,11 @@ const CASES: [Case; 72] = [
     ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.settings.pbft.evidence = false),
     ("hotstuff-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hotstuff.evidence = false),
     ("hotstuff-members", "nobody who takes another's place", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("hybrid-members", "nobody who lies", honest),
     ("hybrid-members", "nobody who takes another's place", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("hybrid-convicted", "nobody who lies", honest),
     ("hybrid-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hybrid.bft.evidence = false),
@@ -118,34 +132,33 @@ const CASES: [Case; 72] = [
     }),
     ("cluster-state", "evidence that is new each time", |scenario| {
         let mut number = 0;
-        for step in &mut scenario.steps {
-            if let Some(Action::Propose { operation: AnyCommand::Cluster(command), .. }) = &mut step.action
+        edit_operations(scenario, |operation| {
+            if let AnyCommand::Cluster(command) = operation
                 && command.word == "e1"
             {
                 number += 1;
                 command.word = format!("e{number}");
             }
-        }
+        });
     }),
     ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = Span(0)),
     ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
     ("replaced-node", "nobody who takes its place", |scenario| {
-        let joins = |step: &Step| matches!(&step.action, Some(Action::Members { add, .. }) if !add.is_empty());
+        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { add, .. }, .. }) if !add.is_empty());
         scenario.steps.retain(|step| !joins(step));
     }),
     ("replaced-node", "a learner that is not promoted", |scenario| {
-        let promotes =
-            |step: &Step| matches!(&step.action, Some(Action::Members { promote, .. }) if !promote.is_empty());
+        let promotes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { promote, .. }, .. }) if !promote.is_empty());
         scenario.steps.retain(|step| !promotes(step));
     }),
     ("replaced-node", "the lost one stays a member", |scenario| {
-        let removes = |step: &Step| matches!(&step.action, Some(Action::Members { remove, .. }) if !remove.is_empty());
+        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { remove, .. }, .. }) if !remove.is_empty());
         scenario.steps.retain(|step| !removes(step));
     }),
     ("class-of-a-command", "no class of its own", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Propose { class, .. }) = &mut step.action {
-                *class = None;
+            if let Some(StepCommand::ProposeAs { to, operation, .. }) = &mut step.command {
+                step.command = Some(StepCommand::Propose { to: to.clone(), operation: operation.clone() });
             }
         }
     }),
@@ -154,40 +167,39 @@ const CASES: [Case; 72] = [
     ("check-quorum", "check-quorum off", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("check-quorum", "its rule off", |scenario| scenario.rules_off.push(Rule::CheckQuorum)),
     ("transfer", "no transfer asked for", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Transfer { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Transfer { .. })));
     }),
     ("transfer", "no deadline", |scenario| scenario.rules_off.push(Rule::TransferHasDeadline)),
     ("reads", "no lease", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("reads", "stale reads only", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Read { how, .. }) = &mut step.action {
+            if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
                 *how = ReadHow::Stale;
             }
         }
     }),
     ("reads", "reads that nobody confirms", |scenario| scenario.rules_off.push(Rule::ReadIndexConfirmsLeadership)),
     ("members", "nobody who changes members", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("members", "no joint configuration", |scenario| scenario.rules_off.push(Rule::JointConsensus)),
     ("members", "nobody who leaves the joint configuration", |scenario| scenario.rules_off.push(Rule::AutoLeave)),
     ("zones", "nobody who is near", |scenario| scenario.zones.clear()),
     ("zones", "all in one zone", |scenario| scenario.zones = vec![scenario.nodes.clone()]),
     ("edge", "nobody who subscribes", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Subscribe { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Subscribe { .. })));
     }),
     ("edge", "an observer in its place", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Subscribe { to, node, .. }) = &step.action {
-                let (to, observe) = (to.clone(), node.clone());
-                let (add, promote, remove, demote) = (vec![], vec![], vec![], vec![]);
-                step.action = Some(Action::Members { to, add, promote, remove, observe, demote });
+            if let Some(StepCommand::Subscribe { node, edges, .. }) = &step.command {
+                let change = Change { observe: edges.clone(), ..Change::default() };
+                step.command = Some(StepCommand::Reconfigure { node: node.clone(), change });
             }
         }
     }),
     ("edge", "the same keys again", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Subscribe { keys, .. }) = &mut step.action {
+            if let Some(StepCommand::Subscribe { keys, .. }) = &mut step.command {
                 *keys = vec!["cart".into()];
             }
         }
@@ -196,15 +208,15 @@ const CASES: [Case; 72] = [
         scenario.rules_off.push(Rule::EdgeStartsAnew);
     }),
     ("edge", "an edge that never leaves", |scenario| {
-        let removes = |step: &Step| matches!(&step.action, Some(Action::Members { remove, .. }) if !remove.is_empty());
+        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { remove, .. }, .. }) if !remove.is_empty());
         scenario.steps.retain(|step| !removes(step));
     }),
     ("observers", "nobody who observes", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Members { .. })));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("observers", "learners in their place", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Members { add, observe, .. }) = &mut step.action {
+            if let Some(StepCommand::Reconfigure { change: Change { add, observe, .. }, .. }) = &mut step.command {
                 std::mem::swap(add, observe);
             }
         }
@@ -212,23 +224,23 @@ const CASES: [Case; 72] = [
     ("observers", "observers that prove who leads", |scenario| scenario.rules_off.push(Rule::VotersConfirm)),
     ("observers", "reads that promise nothing", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(Action::Read { how, .. }) = &mut step.action {
+            if let Some(StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. }) = &mut step.command {
                 *how = ReadHow::Stale;
             }
         }
     }),
     ("snapshot", "no snapshots", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.action, Some(Action::Nodes(NodeVerb::Snapshot, _))));
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     }),
     ("snapshot", "snapshots that are too long", |scenario| scenario.settings.raft.config.snapshots.max_bytes = 40),
     ("ttl", "no time to live", |scenario| {
-        for step in &mut scenario.steps {
-            if let Some(Action::Propose { operation: AnyCommand::Kv(operation), .. }) = &mut step.action
+        edit_operations(scenario, |operation| {
+            if let AnyCommand::Kv(operation) = operation
                 && let Operation::SetFor { key, value, .. } = operation
             {
                 *operation = Operation::Set { key: key.clone(), value: value.clone() };
             }
-        }
+        });
     }),
     ("session-expires", "sessions that last", |scenario| scenario.machine.session_timeout = None),
     ("retry-applied-once", "no sessions", |scenario| scenario.rules_off.push(Rule::ExactlyOnce)),
@@ -279,8 +291,7 @@ fn each_profile_elects_one_leader_and_commits_over_its_own_links() {
         let elected = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
         scenario.until = Time(elected.0 * 5);
         let operation = Operation::Set { key: "x".into(), value: "1".into() };
-        let proposal =
-            Action::Propose { client: None, to: Some(Selector::Leader), operation: operation.into(), class: None };
+        let proposal = StepCommand::Propose { to: Some(Selector::Leader), operation: operation.encode() };
         scenario.steps = vec![Step::new(elected, proposal)];
         let mut run = Run::new(&scenario).expect("settings that can run");
         run.set_recording(false);
@@ -309,8 +320,8 @@ fn with_one_way_cut(seed: u64) -> (Scenario, Time) {
     let cut = Time(1_500_000 + rng.below(500_000));
     let bind = vec![("lonely".into(), Selector::AnyFollower)];
     scenario.steps = vec![
-        Step { bind, ..Step::new(cut, Action::Cut(Links::one_way(from, to))) },
-        Step::new(Time(6_000_000), Action::Heal),
+        Step { bind, ..Step::new(cut, StepCommand::Cut(Links::one_way(from, to))) },
+        Step::new(Time(6_000_000), StepCommand::Heal),
     ];
     (scenario, cut)
 }

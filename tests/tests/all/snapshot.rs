@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::scenario::{Action, NodeVerb, Run, Scenario};
+use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::View;
 
 fn scenario() -> Scenario {
@@ -15,7 +15,7 @@ fn scenario() -> Scenario {
 #[test]
 fn snapshots_at_a_threshold_keep_every_log_short_and_every_entry_known() {
     let mut scenario = scenario();
-    scenario.steps.retain(|step| !matches!(step.action, Some(Action::Nodes(NodeVerb::Snapshot, _))));
+    scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     scenario.settings.raft.config.snapshots.threshold = 4;
     scenario.expect.clear();
     let mut run = Run::new(&scenario).expect("settings that can run");

@@ -8,7 +8,7 @@ use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::range_of;
-use quorumscope_core::record::{Endpoint, Progress};
+use quorumscope_core::record::{Direction, Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId};
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::trace::face;
@@ -283,9 +283,9 @@ fn links(id: NodeId, props: &Props) -> Html {
         let on = props.on.clone();
         let (from_end, to_end) = (Endpoint::Node(from), Endpoint::Node(to));
         let command = if cut {
-            quorumscope_core::record::Command::Mend { from: from_end, to: to_end }
+            quorumscope_core::record::Command::Mend(Direction { from: from_end, to: to_end })
         } else {
-            quorumscope_core::record::Command::Cut { from: from_end, to: to_end }
+            quorumscope_core::record::Command::Cut(Direction { from: from_end, to: to_end })
         };
         html! {
             <button class={classes!("link", cut.then_some("cut"))} aria-pressed={cut.to_string()}

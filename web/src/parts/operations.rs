@@ -1,6 +1,6 @@
 //! What can be done to what is selected?
 
-use quorumscope_core::record::{Command, Endpoint};
+use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
@@ -111,8 +111,8 @@ pub fn actions_of_link(from: NodeId, to: NodeId, cut: bool, on: &Callback<Action
     let (from, to) = (Endpoint::Node(from), Endpoint::Node(to));
     html! {
         <div class="actions">
-            if cut { { button("primary", act::MEND, "mend", None, Command::Mend { from, to }, on) } }
-            else { { button("danger", act::CUT, "cut", None, Command::Cut { from, to }, on) } }
+            if cut { { button("primary", act::MEND, "mend", None, Command::Mend(Direction { from, to }), on) } }
+            else { { button("danger", act::CUT, "cut", None, Command::Cut(Direction { from, to }), on) } }
         </div>
     }
 }

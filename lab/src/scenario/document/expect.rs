@@ -1,13 +1,15 @@
 //! What can be expected of a run?
 //!
-//! Facts and the times at which they hold. How they are read is in
-//! `read_expect`, how they are judged in `judge`.
+//! Facts and the times at which they hold. The serde attributes give their form in
+//! a file; `judge` evaluates them.
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::record::{Fate, Role};
-use quorumscope_core::types::{LogIndex, Term, Time};
+use quorumscope_core::types::{LogIndex, Time};
+use serde::{Deserialize, Serialize};
 
 use super::{Selector, Targets};
+use crate::scenario::file::forms;
 
 /// Something that is expected of the run: all its facts together.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +32,8 @@ pub enum When {
 }
 
 /// Something that holds or does not.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Fact {
     /// So many live nodes lead the highest term among live nodes.
     Leaders(u32),
@@ -39,78 +42,80 @@ pub enum Fact {
     /// Somebody leads, and it is not this node.
     NotLeader(Selector),
     /// These nodes have this role.
-    Role(Targets, Role),
-    /// The highest term among live nodes, or that of these nodes.
-    Term {
-        /// Whose; empty for the highest of all.
+    Role {
+        /// Which nodes.
         node: Targets,
-        /// How it compares.
-        is: Bound<Term>,
+        /// Their role.
+        #[serde(with = "forms::role")]
+        is: Role,
     },
+    /// The highest term among live nodes, or that of these nodes.
+    Term(#[serde(deserialize_with = "forms::term")] Comparison),
     /// In their current term, these nodes have voted for this one; `None` for nobody.
-    Vote(Targets, Option<Selector>),
+    Vote {
+        /// The voters.
+        node: Targets,
+        /// The candidate.
+        #[serde(with = "forms::candidate")]
+        is: Option<Selector>,
+    },
     /// This is committed, by the oracle's count.
-    Committed(Commit),
+    Committed(#[serde(with = "forms::commit")] Commit),
     /// This is not.
-    NotCommitted(Commit),
+    NotCommitted(#[serde(with = "forms::commit")] Commit),
     /// The state machines hold this.
     State {
         /// Where.
         key: String,
         /// What; `None` for nothing.
+        #[serde(rename = "*", with = "forms::stored")]
         value: Option<String>,
         /// On these nodes; empty for all live ones.
+        #[serde(default)]
         on: Targets,
     },
     /// The configuration that acts.
     Members {
         /// At these nodes; empty for the leader.
+        #[serde(default)]
         at: Targets,
         /// Who votes; while joint, the incoming half.
         voters: Targets,
         /// Who learns; empty for nobody.
+        #[serde(default, deserialize_with = "forms::maybe_empty")]
         learners: Targets,
         /// Who observes; empty for nobody.
+        #[serde(default, deserialize_with = "forms::maybe_empty")]
         observers: Targets,
         /// Whether an outgoing half decides with it.
+        #[serde(default)]
         joint: bool,
     },
     /// The logs of these nodes are equal; empty for all live ones.
-    Agree(Targets),
+    Agree(#[serde(with = "forms::nodes_or_all")] Targets),
     /// All live nodes have applied equally far, to equal states.
     AppliedEqual,
     /// This property was not broken; `None` for any.
-    Invariant(Option<String>),
+    Invariant(#[serde(with = "forms::property")] Option<String>),
     /// This property was broken; `None` for any.
-    Violation(Option<String>),
+    Violation(#[serde(with = "forms::property")] Option<String>),
     /// What clients saw could have happened one operation after the other.
     Linearizable,
-    /// Every request that a client sent got an answer that it believes.
-    AllAnswered,
     /// Within the bound after calm there is a leader and a commit.
     Live,
+    /// Every request that a client sent got an answer that it believes.
+    AllAnswered,
     /// The durable snapshots of these nodes end at such an index; 0 where there is none.
-    Snapshot {
-        /// Whose; empty for all live ones.
-        node: Targets,
-        /// How it compares.
-        is: Bound<LogIndex>,
-    },
+    Snapshot(Comparison),
     /// The state machines of all honest live nodes record that these were convicted of lies, and nobody else.
-    Convicted(Targets),
+    Convicted(#[serde(with = "forms::nodes_or_nobody")] Targets),
     /// A client that asked this, as people read it, was told this.
     Told {
         /// What it asked: `get x (lease)`.
         operation: String,
         /// What it was told.
+        #[serde(rename = "*")]
         is: Told,
-    },
-    /// So often this happened in the run.
-    Counted {
-        /// What: the name of a counter.
-        what: &'static str,
-        /// How it compares.
-        is: Bound<u64>,
     },
     /// Of a request that was answered before a quorum had it, this became.
     Early {
@@ -119,14 +124,25 @@ pub enum Fact {
         /// What became of it.
         is: Fate,
     },
+    /// So often this happened in the run.
+    Counted {
+        /// What: the name of a counter.
+        #[serde(deserialize_with = "forms::counter")]
+        what: String,
+        /// How it compares.
+        #[serde(rename = "*")]
+        is: Bound,
+    },
 }
 
 /// What a client was told.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Told {
     /// Nothing yet.
     Nothing,
     /// This, as people read it: `1 (by lease)`.
+    #[serde(rename = "is")]
     Text(String),
     /// That it has not happened and will not.
     Failed,
@@ -136,21 +152,34 @@ pub enum Told {
     Early,
 }
 
-/// How a number compares.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bound<T> {
-    /// Equal to it.
-    Exactly(T),
-    /// Equal or above.
-    AtLeast(T),
-    /// Equal or below.
-    AtMost(T),
+/// A bound on a number that each node has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// Which nodes; empty for the whole cluster.
+    #[serde(default)]
+    pub node: Targets,
+    /// The bound.
+    #[serde(rename = "*")]
+    pub is: Bound,
 }
 
-impl<T: Ord> Bound<T> {
+/// How a number compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Bound {
+    /// Equal to it.
+    #[serde(rename = "is")]
+    Exactly(u64),
+    /// Equal or above.
+    AtLeast(u64),
+    /// Equal or below.
+    AtMost(u64),
+}
+
+impl Bound {
     /// Whether a number compares like that.
     #[must_use]
-    pub fn fits(&self, found: T) -> bool {
+    pub fn fits(&self, found: u64) -> bool {
         match self {
             Self::Exactly(wanted) => found == *wanted,
             Self::AtLeast(wanted) => found >= *wanted,

@@ -4,17 +4,18 @@
 //! when, and what is expected of it. The same document is a lesson's run, a
 //! test, a bug report and the content of a share link, so whatever can happen
 //! to a run by hand or by chance can be written here. What is done is in
-//! `action`, what is expected in `expect`. Read `read` for how it is read from
-//! TOML, `print` for the way back, `run` for what it does.
+//! `command`, what is expected in `expect`. Read `file` for the TOML form, `run`
+//! for what a scenario does.
 
-mod action;
+mod command;
 mod expect;
 
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
-pub use action::{Action, Links, MessageVerb, NodeVerb, Pattern, READS, Which, read_name};
-pub use expect::{Bound, Commit, Expect, Fact, Told, When};
+pub(crate) use command::unsupported;
+pub use command::{Change, Groups, Links, Pattern, Selectors, StepCommand, Which};
+pub use expect::{Bound, Commit, Comparison, Expect, Fact, Told, When};
 
 use crate::keys::Scheme;
 pub use crate::protocols::ProtocolName;
@@ -82,8 +83,10 @@ pub struct Step {
     pub wait: Option<Wait>,
     /// Names for this step and later ones.
     pub bind: Vec<(String, Selector)>,
-    /// What; `None` where the step only binds names.
-    pub action: Option<Action>,
+    /// What it does; `None` if it only binds, waits or expects.
+    pub command: Option<StepCommand>,
+    /// What must hold when it runs.
+    pub expect: Vec<Fact>,
 }
 
 /// What a step waits for.
@@ -139,9 +142,36 @@ pub enum Selector {
 }
 
 impl Selector {
-    /// The words that are selectors by themselves.
-    pub const WORDS: [&'static str; 8] =
-        ["leader", "primary", "followers", "any-follower", "foremost", "down", "all", "rest"];
+    /// The selectors that are keywords.
+    pub const WORDS: [(&'static str, Self); 8] = [
+        ("leader", Self::Leader),
+        ("primary", Self::Primary),
+        ("followers", Self::Followers),
+        ("any-follower", Self::AnyFollower),
+        ("foremost", Self::Foremost),
+        ("down", Self::Down),
+        ("all", Self::All),
+        ("rest", Self::Rest),
+    ];
+
+    /// The selector that a word stands for. Any unknown word is a bound name.
+    pub(crate) fn named(word: &str) -> Self {
+        let keyword = Self::WORDS.into_iter().find(|(name, _)| *name == word).map(|(_, selector)| selector);
+        let client = word.strip_prefix('c').and_then(|number| number.parse().ok());
+        let client = client.filter(|number| (1..=MAX_CLIENTS).contains(number)).map(ClientId).map(Self::Client);
+        keyword.or(client).or(word.parse().ok().map(Self::Node)).unwrap_or_else(|| Self::Bound(word.into()))
+    }
+}
+
+impl core::fmt::Display for Selector {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Node(node) => node.fmt(f),
+            Self::Client(client) => client.fmt(f),
+            Self::Bound(name) => f.write_str(name),
+            _ => f.write_str(Self::WORDS.iter().find(|(_, keyword)| keyword == self).map_or("", |(name, _)| name)),
+        }
+    }
 }
 
 /// One or more selectors; together they name all that each names.

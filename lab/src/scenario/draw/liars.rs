@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Term, Time};
 
 use crate::adversary::Trick;
-use crate::scenario::document::{Action, Links, Scenario, Selector, Step};
+use crate::scenario::document::{Links, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{Liars, Plan};
 
 /// The generator of liars is a concern of its own.
@@ -58,16 +58,17 @@ pub(super) fn draw(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time) -> V
 fn conspiracy(liars: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
     let (one, other) = honest.split_at(honest.len() / 2);
-    let lie = |against| Action::Byzantine { node: named(liars), tricks: vec![Trick::Twins], against };
+    let lie =
+        |against| StepCommand::Byzantine { nodes: named(liars), tricks: vec![Trick::Twins.name().into()], against };
     // One honest node alone cannot be parted from others.
-    let actions = match one.is_empty() {
+    let commands = match one.is_empty() {
         true => vec![lie(Vec::new())],
         false => {
             let apart = Links { from: named(one), to: named(other), both_ways: true };
-            vec![lie(named(other)), Action::Cut(apart)]
+            vec![lie(named(other)), StepCommand::Cut(apart)]
         }
     };
-    actions.into_iter().map(|action| Step::new(Time(0), action)).collect()
+    commands.into_iter().map(|command| Step::new(Time(0), command)).collect()
 }
 
 fn tricks(scenario: &Scenario, rng: &mut Rng) -> Vec<Trick> {
@@ -82,6 +83,7 @@ fn tricks(scenario: &Scenario, rng: &mut Rng) -> Vec<Trick> {
 }
 
 fn step(at: Time, nodes: &[NodeId], tricks: Vec<Trick>) -> Step {
-    let node = nodes.iter().copied().map(Selector::Node).collect();
-    Step::new(at, Action::Byzantine { node, tricks, against: Vec::new() })
+    let tricks = tricks.iter().map(|trick| trick.name().into()).collect();
+    let nodes = nodes.iter().copied().map(Selector::Node).collect();
+    Step::new(at, StepCommand::Byzantine { nodes, tricks, against: Vec::new() })
 }

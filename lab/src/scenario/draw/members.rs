@@ -7,8 +7,8 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 
-use super::{Draw, crashed};
-use crate::scenario::document::{Action, NodeVerb, Scenario, Selector, Step};
+use super::{Draw, crashed, reconfigure};
+use crate::scenario::document::{Change, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::Plan;
 
 /// The generator of changes of voters is a concern of its own.
@@ -29,8 +29,8 @@ pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, li
         let place = usize::try_from(rng.below(nodes.len().max(1) as u64)).unwrap_or_default();
         nodes.get(place).copied().unwrap_or(NodeId(1))
     };
-    let named = liars.iter().filter_map(|step| match &step.action {
-        Some(Action::Byzantine { node, .. }) => Some(node.iter().filter_map(|selector| match selector {
+    let named = liars.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Byzantine { nodes, .. }) => Some(nodes.iter().filter_map(|selector| match selector {
             Selector::Node(node) => Some(*node),
             _ => None,
         })),
@@ -49,15 +49,8 @@ pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, li
             for again in 0..3 {
                 let at = Time(begins + slot / 2 * part + slot / 8 * again);
                 let (promote, remove) = (vec![Selector::Node(promote)], vec![Selector::Node(remove)]);
-                let action = Action::Members {
-                    to: Selector::Foremost,
-                    add: vec![],
-                    promote,
-                    remove,
-                    observe: vec![],
-                    demote: vec![],
-                };
-                steps.push(Step::new(at, action));
+                let command = reconfigure(Change { promote, remove, ..Change::default() });
+                steps.push(Step::new(at, command));
             }
         }
     }
@@ -69,8 +62,8 @@ impl Draw<'_> {
     /// All of it is asked again, as the first time may come amid a fault.
     pub(super) fn replacement(&mut self, spare: NodeId) {
         let lost = vec![Selector::Bound(crashed(0))];
-        let restarts = Some(Action::Nodes(NodeVerb::Restart, lost.clone()));
-        let Some(restart) = self.steps.iter().find(|step| step.action == restarts).map(|step| step.at) else { return };
+        let restarts = Some(StepCommand::Restart(lost.clone()));
+        let Some(restart) = self.steps.iter().find(|step| step.command == restarts).map(|step| step.at) else { return };
         let spare = vec![Selector::Node(spare)];
         for begin in [restart.0, restart.0 + 4_000_000, self.calm.0] {
             for (after, add, promote, remove) in [
@@ -78,8 +71,7 @@ impl Draw<'_> {
                 (1_300_000, spare.clone(), vec![], vec![]),
                 (2_800_000, vec![], spare.clone(), vec![]),
             ] {
-                let change =
-                    Action::Members { to: Selector::Foremost, add, promote, remove, observe: vec![], demote: vec![] };
+                let change = reconfigure(Change { add, promote, remove, ..Change::default() });
                 self.push(Time(begin + after), change);
             }
         }
@@ -92,23 +84,23 @@ impl Draw<'_> {
         for number in 0..count {
             let (out, back) = self.window(number, count, (Span::from_millis(1_500), Span::from_millis(4_000)));
             let node = self.one_or_two();
-            let asked = |add: &[Selector], promote: &[Selector], remove: &[Selector]| Action::Members {
-                to: Selector::Foremost,
-                add: add.to_vec(),
-                promote: promote.to_vec(),
-                remove: remove.to_vec(),
-                observe: vec![],
-                demote: vec![],
+            let asked = |add: &[Selector], promote: &[Selector], remove: &[Selector]| {
+                reconfigure(Change {
+                    add: add.to_vec(),
+                    promote: promote.to_vec(),
+                    remove: remove.to_vec(),
+                    ..Change::default()
+                })
             };
             let between = (back - out).0 / 4;
-            for (quarter, action) in [
+            for (quarter, command) in [
                 (0, asked(&[], &[], &node)),
                 (1, asked(&[], &[], &node)),
                 (2, asked(&node, &[], &[])),
                 (3, asked(&node, &[], &[])),
                 (4, asked(&[], &node, &[])),
             ] {
-                self.push(Time(out.0 + between * quarter), action);
+                self.push(Time(out.0 + between * quarter), command);
             }
         }
     }
@@ -119,23 +111,18 @@ impl Draw<'_> {
         for number in 0..count {
             let (out, back) = self.window(number, count, self.plan.observing);
             let node = self.one_or_two();
-            let asked = |remove: &[Selector], observe: &[Selector]| Action::Members {
-                to: Selector::Foremost,
-                add: vec![],
-                promote: vec![],
-                remove: remove.to_vec(),
-                observe: observe.to_vec(),
-                demote: vec![],
+            let asked = |remove: &[Selector], observe: &[Selector]| {
+                reconfigure(Change { remove: remove.to_vec(), observe: observe.to_vec(), ..Change::default() })
             };
             let between = (back - out).0 / 10;
-            for (tenth, action) in [
+            for (tenth, command) in [
                 (0, asked(&node, &[])),
                 (1, asked(&node, &[])),
                 (2, asked(&[], &node)),
                 (3, asked(&[], &node)),
                 (10, asked(&node, &[])),
             ] {
-                self.push(Time(out.0 + between * tenth), action);
+                self.push(Time(out.0 + between * tenth), command);
             }
         }
     }
@@ -150,22 +137,15 @@ impl Draw<'_> {
             let all = u64::from(self.plan.keys.max(1));
             let first = self.rng.below(all);
             let keys = (first..=first + all / 3).map(|key| format!("k{}", key % all + 1)).collect();
-            let subscribe = Action::Subscribe { to: Selector::Foremost, node: node.clone(), keys };
-            let remove = Action::Members {
-                to: Selector::Foremost,
-                add: vec![],
-                promote: vec![],
-                remove: node.clone(),
-                observe: vec![],
-                demote: vec![],
-            };
+            let subscribe = StepCommand::Subscribe { node: Selector::Foremost, edges: node.clone(), keys };
+            let remove = reconfigure(Change { remove: node.clone(), ..Change::default() });
             let tenth = (leaves - joins).0 / 10;
             let at = |part: u64| Time(joins.0 + tenth * part);
             for part in [0, 1, 2] {
                 self.push(at(part), subscribe.clone());
             }
-            self.push(at(5), Action::Nodes(NodeVerb::Crash, node.clone()));
-            self.push(at(6), Action::Nodes(NodeVerb::Restart, node.clone()));
+            self.push(at(5), StepCommand::Crash(node.clone()));
+            self.push(at(6), StepCommand::Restart(node.clone()));
             if number + 1 < count {
                 self.push(at(9), remove.clone());
                 self.push(at(10), remove);

@@ -22,7 +22,9 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
 
 use self::kind::Kind;
-use super::document::{Action, Links, MAX_NODES, NodeVerb, ProtocolName, Scenario, Selector, Step};
+use super::document::{
+    Change, Groups, Links, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, unsupported,
+};
 use super::profile::{Liars, Plan};
 use crate::protocols::Feature;
 use crate::sim::{ClientSetup, HANGS, Network, Workload};
@@ -117,7 +119,7 @@ pub fn generate(
     draw.calm();
     let mut steps = draw.steps;
     // Without learners, a node joins by its promotion alone.
-    steps.retain(|step| step.action.as_ref().is_none_or(|action| action.is_missing_in(protocol).is_none()));
+    steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
     let liars = liars::draw(&scenario, plan, seed, calm);
     if swaps {
         steps.extend(members::epochs(&scenario, plan, seed, calm, &liars));
@@ -206,6 +208,11 @@ fn asked_in_calm(machine: MachineKind, number: u64) -> AnyCommand {
     AnyCommand::read(machine, &text).unwrap_or_else(|_| set())
 }
 
+/// Asks the leader for a change of members.
+fn reconfigure(change: Change) -> StepCommand {
+    StepCommand::Reconfigure { node: Selector::Foremost, change }
+}
+
 /// What the victim of a crash is bound to.
 fn crashed(number: u32) -> String {
     format!("crashed-{}", number + 1)
@@ -248,8 +255,8 @@ impl Draw<'_> {
         (Time(start), Time(start + length))
     }
 
-    fn push(&mut self, at: Time, action: Action) {
-        self.steps.push(Step::new(at, action));
+    fn push(&mut self, at: Time, command: StepCommand) {
+        self.steps.push(Step::new(at, command));
     }
 
     /// Crashes with restarts, one after the other. The disk of the node is slow before, so that writes are lost.
@@ -262,14 +269,14 @@ impl Draw<'_> {
             let slow = Time(crash.0.saturating_sub(300_000).max(self.from.0));
             let target = self.target();
             let victim = || vec![Selector::Bound(name.clone())];
-            let slowly = Action::Disk { node: victim(), latency: self.plan.slow_disk };
+            let slowly = StepCommand::Disk { node: victim(), latency: self.plan.slow_disk };
             self.steps.push(Step { bind: vec![(name.clone(), target)], ..Step::new(slow, slowly) });
-            self.push(crash, Action::Nodes(NodeVerb::Crash, victim()));
+            self.push(crash, StepCommand::Crash(victim()));
             if number < self.plan.lost_disks {
-                self.push(crash, Action::Nodes(NodeVerb::LoseDisk, victim()));
+                self.push(crash, StepCommand::LoseDisk(victim()));
             }
-            self.push(restart, Action::Disk { node: victim(), latency: self.plan.disk });
-            self.push(restart, Action::Nodes(NodeVerb::Restart, victim()));
+            self.push(restart, StepCommand::Disk { node: victim(), latency: self.plan.disk });
+            self.push(restart, StepCommand::Restart(victim()));
         }
     }
 
@@ -280,9 +287,9 @@ impl Draw<'_> {
             let (pause, resume) = self.window(crashes / 2 + number, crashes + pauses, self.plan.cut_time);
             let name = format!("paused-{}", number + 1);
             let bind = vec![(name.clone(), self.target())];
-            let action = |verb| Action::Nodes(verb, vec![Selector::Bound(name.clone())]);
-            self.steps.push(Step { bind, ..Step::new(pause, action(NodeVerb::Pause)) });
-            self.push(resume, action(NodeVerb::Resume));
+            let node = vec![Selector::Bound(name)];
+            self.steps.push(Step { bind, ..Step::new(pause, StepCommand::Pause(node.clone())) });
+            self.push(resume, StepCommand::Resume(node));
         }
     }
 
@@ -303,13 +310,15 @@ impl Draw<'_> {
                     0 => (alone, vec![Selector::Rest]),
                     _ => (vec![Selector::Rest], alone),
                 };
-                self.steps
-                    .push(Step { bind: vec![(name, lonely)], ..Step::new(cut, Action::Cut(Links::one_way(from, to))) });
+                self.steps.push(Step {
+                    bind: vec![(name, lonely)],
+                    ..Step::new(cut, StepCommand::Cut(Links::one_way(from, to)))
+                });
             } else {
                 let group = self.group();
-                self.push(cut, Action::Partition(vec![group, vec![Selector::Rest]]));
+                self.push(cut, StepCommand::Partition(Groups::Listed(vec![group, vec![Selector::Rest]])));
             }
-            self.push(mend, Action::Heal);
+            self.push(mend, StepCommand::Heal);
         }
     }
 
@@ -337,30 +346,30 @@ impl Draw<'_> {
         for number in 0..plan.slow_disks {
             let (slow, healthy) = self.window(number, plan.slow_disks, plan.cut_time);
             let node = vec![Selector::Node(self.node())];
-            self.push(slow, Action::Disk { node: node.clone(), latency: plan.slow_disk });
-            self.push(healthy, Action::Disk { node, latency: plan.disk });
+            self.push(slow, StepCommand::Disk { node: node.clone(), latency: plan.slow_disk });
+            self.push(healthy, StepCommand::Disk { node, latency: plan.disk });
         }
         for number in 0..plan.drifts {
             let (at, _) = self.window(number, plan.drifts, (Span(1), Span(1)));
             let drift = u64::from(plan.drift_ppm);
             let rate_ppm = u32::try_from(1_000_000 - drift + self.rng.below(2 * drift + 1)).unwrap_or(1_000_000);
             let node = vec![Selector::Node(self.node())];
-            self.push(at, Action::Drift { node, rate_ppm });
+            self.push(at, StepCommand::Drift { node, rate_ppm });
         }
         for number in 0..plan.skews {
             let (at, _) = self.window(number, plan.skews, (Span(1), Span(1)));
             let by = self.rng.span((Span::from_millis(10), Span::from_millis(500)));
             let node = vec![Selector::Node(self.node())];
-            self.push(at, Action::Skew { node, by });
+            self.push(at, StepCommand::Skew { node, by });
         }
         for number in 0..plan.timeouts {
             let (at, _) = self.window(number, plan.timeouts, (Span(1), Span(1)));
-            self.push(at, Action::Nodes(NodeVerb::Timeout, vec![Selector::AnyFollower]));
+            self.push(at, StepCommand::Timeout(vec![Selector::AnyFollower]));
         }
         for number in 0..plan.transfers {
             let (at, _) = self.window(number, plan.transfers, (Span(1), Span(1)));
             let to = Selector::Node(self.node());
-            self.push(at, Action::Transfer { from: None, to });
+            self.push(at, StepCommand::Transfer { from: Selector::Foremost, to });
         }
     }
 
@@ -370,7 +379,7 @@ impl Draw<'_> {
         for number in 0..plan.hung_disks {
             let (hang, heal) = self.window(number, plan.hung_disks, HANG_TIME);
             let node = self.hang(hang, number);
-            self.push(heal, Action::Disk { node, latency: plan.disk });
+            self.push(heal, StepCommand::Disk { node, latency: plan.disk });
         }
         if plan.hangs_on {
             self.hang(self.calm, plan.hung_disks);
@@ -381,8 +390,8 @@ impl Draw<'_> {
     fn hang(&mut self, at: Time, number: u32) -> Vec<Selector> {
         let name = format!("hung-{}", number + 1);
         let (node, bind) = (vec![Selector::Bound(name.clone())], vec![(name, self.target())]);
-        let action = Some(Action::Disk { node: node.clone(), latency: (HANGS, HANGS) });
-        self.steps.push(Step { at, after: None, wait: None, bind, action });
+        let command = StepCommand::Disk { node: node.clone(), latency: (HANGS, HANGS) };
+        self.steps.push(Step { bind, ..Step::new(at, command) });
         node
     }
 
@@ -390,13 +399,13 @@ impl Draw<'_> {
     fn calm(&mut self) {
         let calm = self.calm;
         if self.plan.drop_ppm > 0 {
-            self.push(calm, Action::Loss(0));
+            self.push(calm, StepCommand::Loss { ppm: 0 });
         }
         if self.plan.duplicate_ppm > 0 {
-            self.push(calm, Action::Duplication(0));
+            self.push(calm, StepCommand::Duplication { ppm: 0 });
         }
         if self.plan.partitions + self.plan.one_way_cuts > 0 {
-            self.push(calm, Action::Heal);
+            self.push(calm, StepCommand::Heal);
         }
         if self.plan.changes + self.plan.observers > 0 {
             // Whoever was left outside comes back, once it was judged whether the others work on.
@@ -404,17 +413,8 @@ impl Draw<'_> {
             let late = (self.until - calm).0 / 10;
             let pause = late * 5 / nodes.len() as u64;
             for (place, node) in (0..).zip(nodes) {
-                let (to, node) = (Selector::Foremost, vec![Selector::Node(node)]);
-                let add = Action::Members {
-                    to: to.clone(),
-                    add: node.clone(),
-                    promote: vec![],
-                    remove: vec![],
-                    observe: vec![],
-                    demote: vec![],
-                };
-                let promote =
-                    Action::Members { to, add: vec![], promote: node, remove: vec![], observe: vec![], demote: vec![] };
+                let add = reconfigure(Change { add: vec![Selector::Node(node)], ..Change::default() });
+                let promote = reconfigure(Change { promote: vec![Selector::Node(node)], ..Change::default() });
                 let at = calm.0 + late * 4 + pause * place;
                 self.push(Time(at), add);
                 self.push(Time(at + pause / 2), promote);
@@ -422,7 +422,7 @@ impl Draw<'_> {
         }
         for (after, number) in [(100_000, 1), (1_000_000, 2)] {
             let operation = asked_in_calm(self.machine, number);
-            self.push(Time(calm.0 + after), Action::Propose { client: None, to: None, operation, class: None });
+            self.push(Time(calm.0 + after), StepCommand::Propose { to: None, operation: operation.encode() });
         }
     }
 }

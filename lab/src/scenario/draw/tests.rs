@@ -26,7 +26,7 @@ fn runs_of_nodes_that_sign_are_written_out_with_their_own_settings_and_without_s
         for seed in 0..20 {
             let scenario = generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]);
             assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
-            assert!(scenario.steps.iter().any(|step| matches!(step.action, Some(Action::Nodes(NodeVerb::Crash, _)))));
+            assert!(scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Crash(_)))));
         }
     }
 }
@@ -55,13 +55,14 @@ fn two_hundred_operations_are_shared_by_three_clients() {
 #[test]
 fn heavy_runs_have_two_partitions_and_two_cuts_in_one_direction() {
     let steps = heavy(3).steps;
-    let count =
-        |wanted: fn(&Action) -> bool| steps.iter().filter_map(|s| s.action.as_ref()).filter(|a| wanted(a)).count();
-    assert_eq!(count(|action| matches!(action, Action::Partition(_))), 2);
-    assert_eq!(count(|action| matches!(action, Action::Cut(_))), 2);
+    let count = |wanted: fn(&StepCommand) -> bool| {
+        steps.iter().filter_map(|s| s.command.as_ref()).filter(|a| wanted(a)).count()
+    };
+    assert_eq!(count(|command| matches!(command, StepCommand::Partition(_))), 2);
+    assert_eq!(count(|command| matches!(command, StepCommand::Cut(_))), 2);
     let edge = [Selector::Node(NodeId(6))];
-    let crashes = steps.iter().filter_map(|step| match &step.action {
-        Some(Action::Nodes(NodeVerb::Crash, who)) => Some(who.as_slice() == edge),
+    let crashes = steps.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Crash(who)) => Some(who.as_slice() == edge),
         Some(_) | None => None,
     });
     let (edges, others): (Vec<bool>, Vec<bool>) = crashes.partition(|is_edge| *is_edge);
@@ -71,7 +72,8 @@ fn heavy_runs_have_two_partitions_and_two_cuts_in_one_direction() {
 #[test]
 fn the_last_four_tenths_of_a_run_are_without_faults() {
     let scenario = heavy(4);
-    let is_fault = |step: &&Step| !matches!(step.action, Some(Action::Propose { .. } | Action::Members { .. }));
+    let is_fault =
+        |step: &&Step| !matches!(step.command, Some(StepCommand::Propose { .. } | StepCommand::Reconfigure { .. }));
     let last = scenario.steps.iter().filter(is_fault);
     assert_eq!(last.map(|step| step.at).max(), Some(Time(18_000_000)));
 }
@@ -80,7 +82,7 @@ fn the_last_four_tenths_of_a_run_are_without_faults() {
 fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_that_run() {
     for seed in 0..40 {
         let scenario = heavy(seed);
-        let lost = |step: &Step| matches!(step.action, Some(Action::Nodes(NodeVerb::LoseDisk, _)));
+        let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
         let loses = scenario.steps.iter().filter(|step| lost(step)).count();
         // Where a disk hangs for ever, nobody loses one too: too few would be left to vote.
         let drawn = Kind::of(seed);
@@ -88,7 +90,7 @@ fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_th
         assert_eq!((loses, scenario.nodes.len()), (usize::from(loses_disk), 6));
         assert_eq!(scenario.voters.len(), 5);
         let spare = vec![Selector::Node(NodeId(6))];
-        let joins = |step: &Step| matches!(&step.action, Some(Action::Members { promote, .. }) if *promote == spare);
+        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { promote, .. }, .. }) if *promote == spare);
         assert_eq!(scenario.steps.iter().any(joins), loses_disk);
     }
 }

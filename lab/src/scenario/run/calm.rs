@@ -6,7 +6,8 @@
 use quorumscope_core::types::{Span, Time};
 
 use crate::check::liveness::{Calm, ELECTION_TIMEOUTS, byzantine_bound};
-use crate::scenario::document::{Action, NodeVerb, Scenario, Step, Which};
+use crate::scenario::act::pattern_of;
+use crate::scenario::document::{Scenario, Step, StepCommand};
 use crate::sim::TRUE_RATE_PPM;
 
 /// The bound for a cluster whose nodes may lie.
@@ -20,10 +21,10 @@ fn byzantine_within(scenario: &Scenario, view_timer: Span) -> Span {
 /// The calm after the last step that disturbs, with the longest election timeout of any node on the slowest clock. Of a
 /// step that waits only the earliest time is known here.
 pub(super) fn calm(scenario: &Scenario) -> Calm {
-    let disturbed = |step: &Step| step.action.as_ref().and_then(|action| disturbs(action, step.at));
+    let disturbed = |step: &Step| step.command.as_ref().and_then(|command| disturbs(command, step.at));
     let begins = scenario.steps.iter().filter_map(disturbed).max().unwrap_or_default();
-    let rates = scenario.steps.iter().filter_map(|step| match &step.action {
-        Some(Action::Drift { rate_ppm, .. }) => Some((*rate_ppm).max(1)),
+    let rates = scenario.steps.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Drift { rate_ppm, .. }) => Some((*rate_ppm).max(1)),
         _ => None,
     });
     let slowest = rates.chain(scenario.own.iter().map(|own| own.rate_ppm.max(1))).fold(TRUE_RATE_PPM, u32::min);
@@ -40,30 +41,15 @@ pub(super) fn calm(scenario: &Scenario) -> Calm {
     Calm { begins, within: settings.liveness_bound(usual), hand_over }
 }
 
-/// When the disturbance is over that an action begins `at` this time, if it disturbs.
-pub(super) fn disturbs(action: &Action, at: Time) -> Option<Time> {
-    match action {
-        Action::Propose { .. }
-        | Action::Members { .. }
-        | Action::Read { .. }
-        | Action::Nodes(NodeVerb::Timeout, _)
-        | Action::Expect(_) => None,
-        Action::Messages(_, Which::Pattern(pattern)) => Some(at + pattern.lasting.unwrap_or_default()),
-        Action::Partition(_)
-        | Action::Heal
-        | Action::Nodes(..)
-        | Action::Bridge(_)
-        | Action::Cut(_)
-        | Action::Mend(_)
-        | Action::Messages(_, Which::Id(_))
-        | Action::Subscribe { .. }
-        | Action::Skew { .. }
-        | Action::Drift { .. }
-        | Action::Disk { .. }
-        | Action::Loss(_)
-        | Action::Duplication(_)
-        | Action::Latency(_)
-        | Action::Transfer { .. }
-        | Action::Byzantine { .. } => Some(at),
+/// When the fault ends that a command starts `at` this time; `None` if it is no fault.
+pub(super) fn disturbs(command: &StepCommand, at: Time) -> Option<Time> {
+    match command {
+        StepCommand::Propose { .. }
+        | StepCommand::ProposeAs { .. }
+        | StepCommand::Ask { .. }
+        | StepCommand::Read { .. }
+        | StepCommand::Reconfigure { .. }
+        | StepCommand::Timeout(_) => None,
+        _ => Some(at + pattern_of(command).and_then(|(pattern, _)| pattern.lasting).unwrap_or_default()),
     }
 }

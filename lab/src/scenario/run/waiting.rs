@@ -10,11 +10,11 @@
 use quorumscope_core::types::Time;
 
 use super::Run;
-use crate::scenario::act::Filter;
-use crate::scenario::document::{Action, Cue, Step, Wait, Which};
+use crate::scenario::act::{Filter, pattern_of};
+use crate::scenario::document::{Cue, Step, Wait};
 use crate::scenario::facts::Scene;
+use crate::scenario::sentence;
 use crate::scenario::units::print_span;
-use crate::scenario::{sentence, wait};
 use crate::sim::Passing;
 
 /// A step that waits.
@@ -30,7 +30,7 @@ pub(super) struct Waiting {
 /// Whether a step wants to know which messages pass.
 pub(super) fn listens(step: &Step) -> bool {
     let waits = matches!(&step.wait, Some(Wait { cue: Some(Cue::Message { .. }), .. }));
-    waits || matches!(&step.action, Some(Action::Messages(_, Which::Pattern(pattern))) if pattern.lasting.is_some())
+    waits || step.command.as_ref().and_then(pattern_of).is_some_and(|(pattern, _)| pattern.lasting.is_some())
 }
 
 impl Run {
@@ -99,7 +99,7 @@ impl Run {
             }
             Some(Cue::Message { arrives, pattern }) => {
                 let how = if *arrives { "arrived" } else { "been sent" };
-                format!("no {} had {how}", wait::message_text(pattern))
+                format!("no {} had {how}", sentence::message_text(pattern))
             }
             None => "its time had not come".into(),
         }

@@ -12,7 +12,7 @@ mod node;
 
 use std::hash::Hash;
 
-use quorumscope_core::record::{Body, Command, Endpoint};
+use quorumscope_core::record::{Body, Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, Span};
 
 use super::execute::tag;
@@ -97,8 +97,8 @@ impl<P: Subject> World<P> {
             Command::Pause(node) => self.set_paused(*node, command)?,
             Command::Resume(node) => self.resume(*node, command)?,
             Command::Timeout(node) => self.fire(*node, command)?,
-            Command::Cut { from, to } => self.cut(*from, *to, true, command)?,
-            Command::Mend { from, to } => self.cut(*from, *to, false, command)?,
+            Command::Cut(Direction { from, to }) => self.cut(*from, *to, true, command)?,
+            Command::Mend(Direction { from, to }) => self.cut(*from, *to, false, command)?,
             Command::Partition(groups) => self.partition(groups, command)?,
             Command::Heal => {
                 self.admit(command);

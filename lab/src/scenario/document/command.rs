@@ -1,0 +1,130 @@
+//! How does a step name the targets of its command?
+//!
+//! With selectors and patterns. `act` resolves them to ids when the step runs.
+
+use quorumscope_core::entry::Class;
+use quorumscope_core::record::{Addressing, CommandOf};
+use quorumscope_core::types::Span;
+use serde::{Deserialize, Serialize};
+
+use super::{Selector, Targets};
+use crate::protocols::{Feature, ProtocolName};
+use crate::scenario::file::forms;
+
+/// A command whose targets are selectors.
+pub type StepCommand = CommandOf<Selectors>;
+
+/// Targets by selector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Selectors;
+
+impl Addressing for Selectors {
+    type Node = Selector;
+    type Each = Targets;
+    type Nodes = Targets;
+    type Ends = Targets;
+    type Link = Links;
+    type Groups = Groups;
+    type Message = Which;
+    type Change = Change;
+}
+
+/// The groups of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Groups {
+    /// These groups. All other nodes form one more.
+    Listed(Vec<Targets>),
+    /// Two halves that share only this node.
+    Bridge(Selector),
+}
+
+/// A change of members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Change {
+    /// Nodes that join as learners.
+    pub add: Targets,
+    /// Nodes that become voters.
+    pub promote: Targets,
+    /// Voters that become learners.
+    pub demote: Targets,
+    /// Members that leave.
+    pub remove: Targets,
+    /// Nodes that join as observers.
+    pub observe: Targets,
+}
+
+/// Links from each of some nodes and clients to each of others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Links {
+    /// From each of these.
+    pub from: Targets,
+    /// To each of these.
+    pub to: Targets,
+    /// Whether the way back is meant too.
+    pub both_ways: bool,
+}
+
+impl Links {
+    /// In this direction only.
+    #[must_use]
+    pub fn one_way(from: Targets, to: Targets) -> Self {
+        Self { from, to, both_ways: false }
+    }
+}
+
+/// Which messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Which {
+    /// The message of this record.
+    Id(u64),
+    /// All on their way that fit, and for a while those that leave later.
+    Pattern(Pattern),
+}
+
+/// A description of messages; what is left out fits all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Pattern {
+    /// Sent by one of these; empty fits all.
+    #[serde(deserialize_with = "forms::ends")]
+    pub from: Targets,
+    /// To one of these; empty fits all.
+    #[serde(deserialize_with = "forms::ends")]
+    pub to: Targets,
+    /// Of this kind.
+    #[serde(deserialize_with = "forms::kind")]
+    pub kind: Option<String>,
+    /// For how long messages that leave later are treated alike.
+    #[serde(rename = "for", with = "forms::optional_duration")]
+    pub lasting: Option<Span>,
+}
+
+/// What a command needs and the protocol lacks.
+pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
+    let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
+    match command {
+        StepCommand::Byzantine { .. } if !protocol.signs() => Some("liars: its nodes believe each other"),
+        StepCommand::Reconfigure { change: Change { add, observe, demote, .. }, .. } => {
+            let learners =
+                needs(Feature::Learners, "learners and observers: its voters change at once (promote, remove)");
+            if observe.is_empty() {
+                learners.filter(|_| !add.is_empty() || !demote.is_empty())
+            } else {
+                learners.or(needs(Feature::Observers, "observers"))
+            }
+        }
+        StepCommand::Subscribe { .. } => needs(Feature::Edges, "edges"),
+        StepCommand::Transfer { .. } => {
+            needs(Feature::Transfers, "transfer of leadership: a timeout changes the leader")
+        }
+        StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
+            needs(Feature::IndexReads, "reads beside the log").or(Some("such reads: write how = \"index\""))
+        }
+        StepCommand::ProposeAs { class: Class::Relaxed, .. } | StepCommand::Ask { class: Some(Class::Relaxed), .. } => {
+            needs(Feature::EarlyAnswers, "early answers: a client waits for the commit")
+        }
+        StepCommand::Snapshot(_) => needs(Feature::ManualSnapshots, "snapshots by hand: they are made at checkpoints"),
+        _ => None,
+    }
+}

@@ -1,0 +1,207 @@
+//! How is a command written in a step?
+
+use quorumscope_core::entry::Class;
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::types::{ClientId, Span};
+use serde::{Deserialize, Serialize};
+
+use super::de::{Variant, variants};
+use super::ser::{Line, entries, line};
+use super::value::{Result, Value};
+use super::{forms, liar};
+use crate::scenario::{Change, Groups, Links, Pattern, Selector, StepCommand, Targets, Which};
+
+/// The key and the value of each command. No value has this type: serde reads and writes a [`StepCommand`] by it, and the
+/// compiler checks that both have the same variants.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "StepCommand", rename_all = "kebab-case")]
+enum Syntax {
+    Partition(#[serde(with = "forms::groups")] Groups),
+    Heal,
+    Crash(Targets),
+    Restart(Targets),
+    Pause(Targets),
+    Resume(Targets),
+    Timeout(Targets),
+    LoseDisk(Targets),
+    Snapshot(Targets),
+    Cut(#[serde(with = "forms::links")] Links),
+    Mend(#[serde(with = "forms::links")] Links),
+    Hold(#[serde(with = "forms::which")] Which),
+    Drop(#[serde(with = "forms::which")] Which),
+    Deliver(#[serde(with = "forms::which")] Which),
+    Duplicate(#[serde(with = "forms::which")] Which),
+    #[serde(rename = "members")]
+    Reconfigure {
+        #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
+        node: Selector,
+        #[serde(rename = "*")]
+        change: Change,
+    },
+    Subscribe {
+        #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
+        node: Selector,
+        #[serde(rename = "node")]
+        edges: Targets,
+        #[serde(with = "forms::texts")]
+        keys: Vec<String>,
+    },
+    Skew {
+        node: Targets,
+        #[serde(with = "forms::duration")]
+        by: Span,
+    },
+    Drift {
+        node: Targets,
+        #[serde(rename = "rate", with = "forms::clock_rate")]
+        rate_ppm: u32,
+    },
+    Disk {
+        node: Targets,
+        #[serde(with = "forms::range")]
+        latency: (Span, Span),
+    },
+    Loss {
+        #[serde(rename = "=", with = "forms::chance")]
+        ppm: u32,
+    },
+    Duplication {
+        #[serde(rename = "=", with = "forms::chance")]
+        ppm: u32,
+    },
+    Latency {
+        #[serde(rename = "=", with = "forms::range")]
+        between: (Span, Span),
+    },
+    Transfer {
+        #[serde(default = "foremost", skip_serializing_if = "is_foremost")]
+        from: Selector,
+        to: Selector,
+    },
+    Byzantine {
+        #[serde(rename = "node")]
+        nodes: Targets,
+        #[serde(rename = "as", with = "forms::texts")]
+        tricks: Vec<String>,
+        #[serde(default, deserialize_with = "forms::ends")]
+        against: Targets,
+    },
+    // These four share the keys `propose` and `read`.
+    #[serde(skip)]
+    Propose {},
+    #[serde(skip)]
+    ProposeAs {},
+    #[serde(skip)]
+    Read {},
+    #[serde(skip)]
+    Ask {},
+}
+
+#[derive(Serialize, Deserialize)]
+struct Propose {
+    #[serde(default, with = "forms::client")]
+    client: Option<ClientId>,
+    to: Option<Selector>,
+    #[serde(rename = "*")]
+    operation: forms::Operation,
+    class: Option<Class>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Read {
+    #[serde(default, with = "forms::client")]
+    client: Option<ClientId>,
+    to: Option<Selector>,
+    key: String,
+    how: Option<ReadHow>,
+}
+
+fn leader() -> Selector {
+    Selector::Leader
+}
+
+fn is_leader(selector: &Selector) -> bool {
+    *selector == leader()
+}
+
+fn foremost() -> Selector {
+    Selector::Foremost
+}
+
+fn is_foremost(selector: &Selector) -> bool {
+    *selector == foremost()
+}
+
+/// The keys of all commands.
+pub(super) fn keys() -> Vec<&'static str> {
+    [variants(|probe| Syntax::deserialize(probe)), &["bridge", "propose", "read"]].concat()
+}
+
+/// Reads the command that this value's key names.
+pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
+    if value.name == "byzantine" {
+        liar::check_tricks(value)?;
+    }
+    let command = match value.name {
+        "bridge" => StepCommand::Partition(Groups::Bridge(Selector::deserialize(value)?)),
+        "propose" => {
+            let Propose { client, to, operation, class } = Propose::deserialize(value)?;
+            let operation = AnyCommand::from(operation).encode();
+            match (client, class) {
+                (Some(client), class) => StepCommand::Ask { client, to, operation, class, how: None },
+                (None, Some(class)) => StepCommand::ProposeAs { to, operation, class },
+                (None, None) => StepCommand::Propose { to, operation },
+            }
+        }
+        "read" => {
+            let Read { client, to, how, .. } = Read::deserialize(value)?;
+            let query = value.need("key")?.parse(|key| AnyCommand::look(value.names.machine, key))?.encode();
+            let how = how.unwrap_or(ReadHow::Index);
+            match client {
+                Some(client) => StepCommand::Ask { client, to, operation: query, class: None, how: Some(how) },
+                None => StepCommand::Read { to, how, query },
+            }
+        }
+        _ => Syntax::deserialize(Variant::entry(value))?,
+    };
+    check(value, &command).map(|()| command)
+}
+
+/// Refuses a command whose parts do not fit together.
+fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
+    match command {
+        StepCommand::Partition(Groups::Listed(groups)) => {
+            let all = groups.concat();
+            let twice = |at: &usize| matches!(all[*at], Selector::Node(_)) && all[..*at].contains(&all[*at]);
+            (0..all.len()).find(twice).map_or(Ok(()), |at| Err(value.error(&format!("{} is named twice", all[at]))))
+        }
+        StepCommand::Reconfigure { change, .. } if *change == Change::default() => {
+            Err(value.error("members needs one of add, promote, demote, remove and observe, as add = \"n4\""))
+        }
+        StepCommand::Duplicate(Which::Pattern(Pattern { lasting: Some(_), .. })) => {
+            Err(value.error("a lasting duplicate would double its own copies; use duplication = 0.1 instead"))
+        }
+        StepCommand::Byzantine { nodes, tricks, against } => liar::check_victims(value, nodes, tricks, against),
+        _ => Ok(()),
+    }
+}
+
+/// The line of a command.
+pub(super) fn write(command: &StepCommand) -> String {
+    let (client, to, operation, class, how) = match command {
+        StepCommand::Propose { to, operation } => (None, to, operation, None, None),
+        StepCommand::ProposeAs { to, operation, class } => (None, to, operation, Some(*class), None),
+        StepCommand::Read { to, how, query } => (None, to, query, None, Some(*how)),
+        StepCommand::Ask { client, to, operation, class, how } => (Some(*client), to, operation, *class, *how),
+        StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", line(node)),
+        _ => return entries(&Syntax::serialize(command, Line).unwrap_or_default()).into(),
+    };
+    // A run refuses such an operation, and so does the reader.
+    let Some(operation) = AnyCommand::decode(operation) else { return "propose = {}".into() };
+    if how.is_none() {
+        return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
+    }
+    let key = operation.asks_for().unwrap_or_default().into();
+    format!("read = {}", line(&Read { client, to: to.clone(), key, how: how.filter(|how| *how != ReadHow::Index) }))
+}

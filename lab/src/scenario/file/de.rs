@@ -1,0 +1,202 @@
+//! How does serde read a [`Value`]?
+//!
+//! The `toml` crate's own deserializer cannot check a name against the scenario, and it reads rates as floats. This one
+//! follows the conventions that the parent module lists.
+
+use quorumscope_core::machine::any::AnyCommand;
+use serde::de::value::StrDeserializer;
+use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
+use serde::forward_to_deserialize_any;
+
+use super::value::{Error, Result, Value};
+use super::{BARE, INLINE, forms};
+
+type Keys = &'static [&'static str];
+
+impl de::Error for Error {
+    fn custom<T: core::fmt::Display>(message: T) -> Self {
+        Self { at: None, message: message.to_string() }
+    }
+
+    fn missing_field(key: &'static str) -> Self {
+        Self::custom(format!("needs \"{key}\""))
+    }
+}
+
+impl<'de> Deserializer<'de> for Value<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_str(self.text()?)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_bool(self.flag()?)
+    }
+
+    fn deserialize_u32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_u32(self.count()?)
+    }
+
+    fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_u64(self.integer(u64::MAX)?)
+    }
+
+    /// Bytes are a command of the scenario's state machine.
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_bytes(&self.parse(|text| AnyCommand::read(self.names.machine, text))?.encode())
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_some(self)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, form: &'static str, visitor: V) -> Result<V::Value> {
+        match forms::check(self, form)? {
+            Some(number) => visitor.visit_u64(number),
+            None => visitor.visit_newtype_struct(self),
+        }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let items = self.items();
+        if items.is_empty() {
+            return Err(self.error("the list is empty: name at least one"));
+        }
+        visitor.visit_seq(Items(items.into_iter()))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, keys: Keys, visitor: V) -> Result<V::Value> {
+        visitor.visit_map(Fields::of(self, keys)?).map_err(|error| self.locate(error))
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, name: &str, variants: Keys, visitor: V) -> Result<V::Value> {
+        visitor.visit_enum(Variant::of(self, name, variants)?)
+    }
+
+    forward_to_deserialize_any! {
+        i8 i16 i32 i64 u8 u16 f32 f64 char str string bytes unit unit_struct tuple tuple_struct map identifier
+    }
+}
+
+struct Items<'a>(std::vec::IntoIter<Value<'a>>);
+
+impl<'de> de::SeqAccess<'de> for Items<'_> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
+        self.0.next().map(|item| seed.deserialize(item)).transpose()
+    }
+}
+
+/// The fields of a struct that are still to read, the next one last.
+struct Fields<'a>(Vec<(&'static str, Value<'a>)>);
+
+impl<'a> Fields<'a> {
+    fn of(table: Value<'a>, keys: Keys) -> Result<Self> {
+        let field = |key: &&'static str| match *key {
+            INLINE | BARE => Some((*key, Value { outer: keys, ..table })),
+            key => Some((key, table.get(key)?)),
+        };
+        // An inline field checks the keys: only it knows all of them.
+        if !keys.contains(&INLINE) && keys != [BARE] {
+            table.table(table.name, keys)?;
+        }
+        Ok(Self(keys.iter().rev().filter_map(field).collect()))
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Fields<'_> {
+    type Error = Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
+        self.0.last().map(|(key, _)| seed.deserialize(StrDeserializer::new(key))).transpose()
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
+        seed.deserialize(self.0.pop().expect("serde asks for a value only after its key").1)
+    }
+}
+
+/// A variant's name and its content.
+pub(super) struct Variant<'a>(&'a str, Value<'a>);
+
+impl<'a> Variant<'a> {
+    /// One entry of a table, to read as the variant that its key names.
+    pub(super) fn entry(value: Value<'a>) -> de::value::EnumAccessDeserializer<Self> {
+        de::value::EnumAccessDeserializer::new(Self(value.name, value))
+    }
+
+    fn of(value: Value<'a>, name: &str, variants: Keys) -> Result<Self> {
+        if variants.iter().copied().all(super::is_word) {
+            let words: Vec<String> = variants.iter().map(|variant| variant.to_ascii_lowercase()).collect();
+            let what = if name.eq_ignore_ascii_case(value.name) { value.name } else { "value" };
+            return Ok(Self(variants[value.one_of(what, words.iter().map(String::as_str).collect())?], value));
+        }
+        match value.table(value.name, variants)?.present(variants)[..] {
+            [one] => Ok(Self(one.name, one)),
+            _ => Err(value.error(&format!("{} needs exactly one of these keys: {}", value.name, variants.join(", ")))),
+        }
+    }
+}
+
+impl<'de> de::EnumAccess<'de> for Variant<'_> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self)> {
+        Ok((seed.deserialize(StrDeserializer::<Error>::new(self.0))?, self))
+    }
+}
+
+impl<'de> de::VariantAccess<'de> for Variant<'_> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<()> {
+        if super::is_word(self.0) { Ok(()) } else { self.1.only_true() }
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
+        seed.deserialize(self.1).map_err(|error| self.1.locate(error))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
+        self.1.deserialize_seq(visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, keys: Keys, visitor: V) -> Result<V::Value> {
+        self.1.deserialize_struct("", keys, visitor)
+    }
+}
+
+/// The names of an enum's variants, given its `deserialize`.
+pub(super) fn variants<T>(deserialize: impl FnOnce(Probe<'_>) -> Result<T>) -> Keys {
+    let mut names: Keys = &[];
+    drop(deserialize(Probe(&mut names)));
+    names
+}
+
+/// Notes the variants that a type asks for, and reads nothing.
+pub(super) struct Probe<'a>(&'a mut Keys);
+
+impl<'de> Deserializer<'de> for Probe<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value> {
+        Err(Error { at: None, message: String::new() })
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, variants: Keys, visitor: V) -> Result<V::Value> {
+        *self.0 = variants;
+        self.deserialize_any(visitor)
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct identifier ignored_any
+    }
+}

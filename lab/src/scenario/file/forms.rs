@@ -1,0 +1,315 @@
+//! How are values written whose Rust type does not say it?
+//!
+//! Each form serves a `#[serde(with)]` attribute. Serde passes no context to a type, so a form sends its name to the
+//! deserializer, which calls [`check`] with the value and the scenario's names.
+
+use core::marker::PhantomData;
+
+use bytes::Bytes;
+use quorumscope_core::machine::any::{AnyCommand, MachineKind};
+use quorumscope_core::machine::kv;
+use quorumscope_core::record::Role;
+use quorumscope_core::types::{ClientId, LogIndex, Span};
+use serde::de::{Error as _, IntoDeserializer as _, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::ser::{line, list, quote};
+use super::value::{self, Value};
+use super::write;
+use crate::scenario::sentence::role_name;
+use crate::scenario::units::{print_ppm, read_span};
+use crate::scenario::{Bound, Commit, Comparison, Groups, Links, Selector, Targets, Which, has, properties};
+
+/// No convicted node, or no vote.
+pub(crate) const NOBODY: &str = "nobody";
+
+/// Checks a value against a form. Returns a number if that says all; otherwise serde reads the value.
+pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
+    let (names, toml) = (value.names, value.toml());
+    let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
+    Ok(match form {
+        "duration" => Some(value.duration()?.0),
+        "chance" => Some(value.chance()?.into()),
+        "clock rate" => Some(value.clock_rate()?.into()),
+        "client" => Some(value.parse(|word| names.client(word))?.0),
+        "role" => Some(value.parse(|word| has::role(names.protocol, word))? as u64),
+        "range" => value.range().map(|_| None)?,
+        "node" => value.parse(|word| names.node(word)).map(|_| None)?,
+        "end" => value.parse(|word| names.selector(word)).map(|_| None)?,
+        "kind" => value.parse(|word| has::kind(names.protocol, word)).map(|_| None)?,
+        "counter" => value.parse(|word| has::counter(names.protocol, word)).map(|_| None)?,
+        "property" if value.text()? == properties::ANY => Some(0),
+        "property" => value.parse(|word| has::property(names.protocol, word)).map(|_| None)?,
+        "groups" => value.list("groups as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
+        "ttl" if value.duration()? == Span(0) => {
+            return Err(value.error("write a ttl above zero, as \"2s\", or delete the key"));
+        }
+        "ttl" => Some(value.duration()?.0),
+        "key" if names.machine != MachineKind::Kv => {
+            return Err(value.error("set, get and delete are for machine = \"kv\": write command = \"…\""));
+        }
+        "key" if value.text()?.is_empty() => return Err(value.error("a key has at least one character")),
+        "or index" => match value.table(value.name, &["set", "get", "delete", "command", "index"])?.get("index") {
+            Some(_) if value.entries()?.len() > 1 => return Err(value.error("name an index or an operation, not both")),
+            index => index.map(u64::deserialize).transpose()?,
+        },
+        "or number" if toml.is_integer() => Some(value.integer(u64::MAX)?),
+        "or true" if toml.is_bool() => value.only_true().map(|()| Some(0))?,
+        "or nobody" if toml.as_str() == Some(NOBODY) => Some(0),
+        "or empty" if is_empty => Some(0),
+        _ => None,
+    })
+}
+
+/// What a form has read.
+enum Checked<T> {
+    Number(u64),
+    Value(T),
+}
+
+struct CheckedVisitor<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for CheckedVisitor<T> {
+    type Value = Checked<T>;
+
+    fn expecting(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("a value of a scenario file")
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Checked<T>, E> {
+        Ok(Checked::Number(number))
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<Checked<T>, D::Error> {
+        T::deserialize(from).map(Checked::Value)
+    }
+}
+
+fn checked<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    from: D,
+    form: &'static str,
+) -> Result<Checked<T>, D::Error> {
+    from.deserialize_newtype_struct(form, CheckedVisitor(PhantomData))
+}
+
+/// Reads a form whose number, if it has one, stands for the default.
+fn read<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<T, D::Error> {
+    Ok(if let Checked::Value(value) = checked(from, form)? { value } else { T::default() })
+}
+
+fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64, D::Error> {
+    let (Checked::Number(number) | Checked::Value(number)) = checked(from, form)?;
+    Ok(number)
+}
+
+/// Defines a module for `#[serde(with)]`: how to read the type, and its TOML.
+macro_rules! form {
+    ($name:ident, $type:ty, |$from:ident| $read:expr, |$value:ident| $write:expr) => {
+        pub(crate) mod $name {
+            #[allow(clippy::wildcard_imports, reason = "the expressions of a form are written in the parent module")]
+            use super::*;
+
+            type Type = $type;
+
+            pub(crate) fn deserialize<'de, D: Deserializer<'de>>($from: D) -> Result<Type, D::Error> {
+                $read
+            }
+
+            pub(crate) fn serialize<S: Serializer>($value: &Type, to: S) -> Result<S::Ok, S::Error> {
+                let toml: String = $write;
+                to.serialize_bytes(toml.as_bytes())
+            }
+        }
+    };
+}
+
+form!(duration, Span, |from| number(from, "duration").map(Span), |span| write::span(*span));
+form!(optional_duration, Option<Span>, |from| duration::deserialize(from).map(Some), |span| optional_span(*span));
+form!(ttl, Option<Span>, |from| Ok(Some(Span(number(from, "ttl")?))), |span| optional_span(*span));
+form!(range, (Span, Span), |from| read_range(from), |range| write::range(*range));
+form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| print_ppm(*ppm));
+form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| print_ppm(*ppm));
+form!(texts, Vec<String>, |from| Vec::deserialize(from), |texts| list(texts.iter().map(line)));
+form!(nodes_or_all, Targets, |from| read(from, "or true"), |nodes| or(line(nodes), "true".into()));
+form!(nodes_or_nobody, Targets, |from| read(from, "or nobody"), |nodes| or(line(nodes), quote(NOBODY)));
+form!(candidate, Option<Selector>, |from| read(from, "or nobody"), |node| or(line(node), quote(NOBODY)));
+form!(client, Option<ClientId>, |from| Ok(Some(ClientId(number(from, "client")?))), |client| {
+    line(&client.map(Selector::Client))
+});
+form!(role, Role, |from| Role::deserialize((number(from, "role")? as u32).into_deserializer()), |role| {
+    quote(role_name(*role))
+});
+form!(
+    property,
+    Option<String>,
+    |from| Ok(properties::named(&read::<String, _>(from, "property")?).map(String::from)),
+    |name| quote(&properties::slug(name.as_deref().unwrap_or(properties::ANY)))
+);
+form!(
+    stored,
+    Option<String>,
+    |from| Ok(if let Stored::Value(text) = Stored::deserialize(from)? { Some(text) } else { None }),
+    |text| line(&text.clone().map_or(Stored::Absent, Stored::Value))
+);
+form!(
+    command,
+    AnyCommand,
+    |from| AnyCommand::decode(&Bytes::deserialize(from)?).ok_or_else(|| D::Error::custom("unknown command")),
+    |command| quote(&command.to_string())
+);
+form!(
+    commit,
+    Commit,
+    |from| Ok(match checked::<Operation, _>(from, "or index")? {
+        Checked::Number(index) => Commit::Index(LogIndex(index)),
+        Checked::Value(operation) => Commit::Operation(operation.into()),
+    }),
+    |commit| match commit {
+        Commit::Index(index) => format!("{{ index = {index} }}"),
+        Commit::Operation(operation) => line(&Operation::from(operation.clone())),
+    }
+);
+form!(
+    which,
+    Which,
+    |from| Ok(match checked(from, "or number")? {
+        Checked::Number(id) => Which::Id(id),
+        Checked::Value(pattern) => Which::Pattern(pattern),
+    }),
+    |which| match which {
+        Which::Id(id) => line(id),
+        Which::Pattern(pattern) => line(pattern),
+    }
+);
+form!(groups, Groups, |from| read(from, "groups").map(Groups::Listed), |groups| match groups {
+    Groups::Listed(groups) => list(groups.iter().map(|group| list(group.iter().map(line)))),
+    Groups::Bridge(node) => line(node),
+});
+form!(links, Links, |from| read_links(from), |links| {
+    let (one, other) = if links.both_ways { ("between", "and") } else { ("from", "to") };
+    format!("{{ {one} = {}, {other} = {} }}", line(&links.from), line(&links.to))
+});
+
+fn or(toml: String, otherwise: String) -> String {
+    if toml.is_empty() { otherwise } else { toml }
+}
+
+fn optional_span(span: Option<Span>) -> String {
+    span.map(write::span).unwrap_or_default()
+}
+
+fn read_range<'de, D: Deserializer<'de>>(from: D) -> Result<(Span, Span), D::Error> {
+    let ends: Vec<String> = read(from, "range")?;
+    let end = |text: Option<&String>| read_span(text.map_or("", String::as_str)).map_err(D::Error::custom);
+    Ok((end(ends.first())?, end(ends.last())?))
+}
+
+fn read_links<'de, D: Deserializer<'de>>(from: D) -> Result<Links, D::Error> {
+    #[derive(Deserialize)]
+    struct Ends(#[serde(deserialize_with = "ends")] Targets);
+    #[derive(Deserialize)]
+    struct Sides {
+        from: Option<Ends>,
+        to: Option<Ends>,
+        between: Option<Ends>,
+        and: Option<Ends>,
+    }
+    match Sides::deserialize(from)? {
+        Sides { from: Some(from), to: Some(to), between: None, and: None } => Ok(Links::one_way(from.0, to.0)),
+        Sides { from: None, to: None, between: Some(from), and: Some(to) } => {
+            Ok(Links { from: from.0, to: to.0, both_ways: true })
+        }
+        _ => Err(D::Error::custom("needs \"from\" and \"to\" for one direction, or \"between\" and \"and\" for both")),
+    }
+}
+
+/// Selectors that may name clients.
+pub(crate) fn ends<'de, D: Deserializer<'de>>(from: D) -> Result<Targets, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(rename = "end")]
+    struct End(String);
+    Ok(Vec::<End>::deserialize(from)?.iter().map(|end| Selector::named(&end.0)).collect())
+}
+
+pub(crate) fn maybe_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Targets, D::Error> {
+    read(from, "or empty")
+}
+
+pub(crate) fn kind<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    read(from, "kind")
+}
+
+pub(crate) fn counter<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    read(from, "counter")
+}
+
+pub(crate) fn key<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    read(from, "key")
+}
+
+pub(crate) fn term<'de, D: Deserializer<'de>>(from: D) -> Result<Comparison, D::Error> {
+    Ok(match checked(from, "or number")? {
+        Checked::Number(term) => Comparison { node: Vec::new(), is: Bound::Exactly(term) },
+        Checked::Value(comparison) => comparison,
+    })
+}
+
+impl<'de> Deserialize<'de> for Selector {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        read(from, "node").map(|word: String| Self::named(&word))
+    }
+}
+
+impl Serialize for Selector {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(self)
+    }
+}
+
+/// What a state machine holds under a key.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Stored {
+    Value(String),
+    Absent,
+}
+
+/// A command of a state machine.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Operation {
+    Set {
+        #[serde(deserialize_with = "key")]
+        key: String,
+        value: String,
+        #[serde(default, with = "ttl")]
+        ttl: Option<Span>,
+    },
+    Get(#[serde(deserialize_with = "key")] String),
+    Delete(#[serde(deserialize_with = "key")] String),
+    Command(#[serde(with = "command")] AnyCommand),
+}
+
+impl From<Operation> for AnyCommand {
+    fn from(operation: Operation) -> Self {
+        Self::Kv(match operation {
+            Operation::Set { key, value, ttl: None } => kv::Operation::Set { key, value },
+            Operation::Set { key, value, ttl: Some(ttl) } => kv::Operation::SetFor { key, value, ttl },
+            Operation::Get(key) => kv::Operation::Get { key },
+            Operation::Delete(key) => kv::Operation::Delete { key },
+            Operation::Command(command) => return command,
+        })
+    }
+}
+
+impl From<AnyCommand> for Operation {
+    fn from(command: AnyCommand) -> Self {
+        let AnyCommand::Kv(operation) = command else { return Self::Command(command) };
+        match operation {
+            kv::Operation::Set { key, value } => Self::Set { key, value, ttl: None },
+            kv::Operation::SetFor { key, value, ttl } => Self::Set { key, value, ttl: Some(ttl) },
+            kv::Operation::Get { key } => Self::Get(key),
+            kv::Operation::Delete { key } => Self::Delete(key),
+        }
+    }
+}

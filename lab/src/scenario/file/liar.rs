@@ -1,0 +1,79 @@
+//! Which `byzantine` steps can have no effect?
+//!
+//! The reader refuses a trick of another protocol, victims that no trick targets, and a liar without a vote. The
+//! simulator checks selectors such as `leader` when the step runs (`sim::fault::liar`).
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
+
+use super::value::{Result, Value};
+use crate::adversary::{Trick, is_idle, misses};
+use crate::scenario::{Scenario, Selector, Step, StepCommand, has};
+
+pub(super) fn check_tricks(step: Value<'_>) -> Result<()> {
+    let protocol = step.names.protocol;
+    if !protocol.signs() {
+        return Err(step.error(&format!("{} has no liars: its nodes believe each other", protocol.name())));
+    }
+    let Some(tricks) = step.get("as") else { return Ok(()) };
+    if tricks.list("tricks as [\"twins\", \"withhold\"]")?.is_empty() {
+        return Err(tricks.error("a liar needs a trick at least, as [\"twins\"]"));
+    }
+    tricks.items().iter().try_for_each(|trick| trick.parse(|word| has::trick(protocol, word)))
+}
+
+pub(super) fn check_victims(
+    step: Value<'_>,
+    liars: &[Selector],
+    tricks: &[String],
+    against: &[Selector],
+) -> Result<()> {
+    let Some(value) = step.get("against") else { return Ok(()) };
+    let tricks: Vec<Trick> = tricks.iter().filter_map(|name| Trick::named(name)).collect();
+    for (victim, value) in against.iter().zip(value.items()) {
+        let problem = match victim {
+            Selector::All => Some("\"all\" names the liar too; \"rest\" names all others".into()),
+            _ if liars.contains(victim) => Some(format!("{victim} lies itself: \"against\" names others")),
+            // A bound name may be a node or a client.
+            Selector::Bound(_) => None,
+            _ => misses(&tricks, &victim.to_string(), matches!(victim, Selector::Client(_))),
+        };
+        problem.map_or(Ok(()), |message| Err(value.error(&message)))?;
+    }
+    let Some(liars) = liars.iter().map(id).collect::<Option<Vec<_>>>() else { return Ok(()) };
+    // If voters change, a node that has no vote yet may hear the first twin.
+    let others: Vec<NodeId> = step.names.nodes.iter().filter(|node| !liars.contains(node)).copied().collect();
+    let mut victims = Vec::new();
+    for victim in against {
+        match victim {
+            Selector::Node(node) => victims.push(Endpoint::Node(*node)),
+            Selector::Client(client) => victims.push(Endpoint::Client(*client)),
+            Selector::Rest => victims.extend(others.iter().copied().map(Endpoint::Node)),
+            _ => return Ok(()),
+        }
+    }
+    is_idle(&tricks, &liars, &others, &victims).map_or(Ok(()), |message| Err(value.error(&message)))
+}
+
+/// Each liar is a voter, or a step may promote it.
+pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
+    for value in step.need("node")?.items() {
+        let Selector::Node(node) = Selector::named(value.text()?) else { continue };
+        if !scenario.voters.contains(&node) && !scenario.steps.iter().any(|step| may_promote(step, node)) {
+            let help = "name a voter; promote it by a \"members\" step";
+            return Err(
+                value.error(&format!("{node} has no vote and gets none here, so its lies mean nothing: {help}"))
+            );
+        }
+    }
+    Ok(())
+}
+
+fn may_promote(step: &Step, node: NodeId) -> bool {
+    let Some(StepCommand::Reconfigure { change, .. }) = &step.command else { return false };
+    change.promote.iter().any(|selector| id(selector).is_none_or(|promoted| promoted == node))
+}
+
+fn id(selector: &Selector) -> Option<NodeId> {
+    if let Selector::Node(node) = selector { Some(*node) } else { None }
+}

@@ -1,0 +1,65 @@
+//! How does a scenario become TOML, and back?
+//!
+//! Commands and facts derive their form with serde; `de` and `ser` connect serde to the text. `setup` and `steps` read
+//! the outer tables key by key, because each defines names that later keys use. The reader checks every key, name and
+//! value, and each error has a line.
+//!
+//! The derived forms follow these conventions:
+//! - A variant is a key: `crash = "n1"`. One without content is `heal = true`.
+//! - A capitalized variant, as in the core's enums, is a word in lower case: `"relaxed"`.
+//! - A list of one needs no brackets. `None`, `false` and an empty list are left out.
+//! - A field named `*` puts its keys into the enclosing table. A field named `=` is the whole value.
+
+mod command;
+mod de;
+pub(super) mod forms;
+mod liar;
+mod names;
+mod ser;
+pub(super) mod setup;
+pub(super) mod steps;
+mod value;
+pub(super) mod write;
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::{ProtocolName, Scenario, ScenarioError};
+use names::Names;
+use value::Value;
+
+/// The size of the longest file that is read: far beyond any written or generated run.
+pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;
+
+const INLINE: &str = "*";
+const BARE: &str = "=";
+
+/// Whether a variant is written as a word, not as a key.
+fn is_word(variant: &str) -> bool {
+    variant.as_bytes().first().is_some_and(u8::is_ascii_uppercase)
+}
+
+pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
+    if text.len() > MAX_DOCUMENT_BYTES {
+        return Err(ScenarioError::new(format!("a scenario has at most {MAX_DOCUMENT_BYTES} bytes")));
+    }
+    let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
+    let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));
+    let mut scenario = Scenario::new(ProtocolName::ALL[0], 1, 1);
+    let document = Value { tree: &tree, name: "a scenario", names: &Names::of(&scenario), outer: &[] };
+    match setup::read(document, &mut scenario).and_then(|()| steps::read(document, &mut scenario)) {
+        Ok(()) => Ok(scenario),
+        Err(value::Error { at: Some(at), message }) => Err(ScenarioError::at(text, &(at..at), message)),
+        Err(value::Error { at: None, message }) => Err(ScenarioError::new(message)),
+    }
+}
+
+/// An error for invalid TOML. It names the key at which the parser stopped.
+fn syntax_error(text: &str, error: &toml::de::Error) -> ScenarioError {
+    let place = error.span().unwrap_or(0..0);
+    let line = |end| text.get(..end).and_then(|before| before.rsplit('\n').next()).unwrap_or_default();
+    let key = line(place.start).rsplit_once('=').map_or_else(|| line(place.end), |(key, _)| key);
+    let key = key.split([' ', ',', '{', '[', ']']).rfind(|word| !word.is_empty());
+    let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
+    ScenarioError::at(text, &place, format!("{key}{}", error.message()))
+}

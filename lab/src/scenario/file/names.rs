@@ -1,0 +1,75 @@
+//! Which nodes, clients and bound names may a scenario file use?
+
+use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::types::{ClientId, NodeId};
+
+use crate::scenario::{ProtocolName, Scenario, Selector};
+use crate::suggest::unknown;
+
+/// The names that are valid at one point of a file.
+pub(super) struct Names {
+    pub(super) protocol: ProtocolName,
+    pub(super) machine: MachineKind,
+    pub(super) nodes: Vec<NodeId>,
+    clients: Vec<ClientId>,
+    /// What the steps so far have bound.
+    pub(super) bound: Vec<String>,
+    /// What any step binds.
+    pub(super) bound_anywhere: Vec<String>,
+}
+
+impl Names {
+    /// The names that a scenario has defined so far.
+    pub(super) fn of(scenario: &Scenario) -> Self {
+        Self {
+            protocol: scenario.protocol,
+            machine: scenario.machine.kind,
+            nodes: scenario.nodes.clone(),
+            clients: scenario.clients.iter().map(|client| client.id).collect(),
+            bound: Vec::new(),
+            bound_anywhere: Vec::new(),
+        }
+    }
+
+    /// A selector for nodes or a client.
+    pub(super) fn selector(&self, word: &str) -> Result<Selector, String> {
+        let missing = |what, known: Vec<String>| {
+            Err(format!("there is no {what} {word} in this scenario; its {what}s: {}", known.join(", ")))
+        };
+        match Selector::named(word) {
+            Selector::Node(node) if !self.nodes.contains(&node) => {
+                missing("node", self.nodes.iter().map(ToString::to_string).collect())
+            }
+            Selector::Client(client) if !self.clients.contains(&client) => {
+                missing("client", self.clients.iter().map(ToString::to_string).collect())
+            }
+            Selector::Bound(name) if !self.bound.contains(&name) => {
+                if self.bound_anywhere.contains(&name) {
+                    return Err(format!("\"{word}\" means nobody yet: it is bound later in the run"));
+                }
+                let keywords = Selector::WORDS.into_iter().map(|(name, _)| name);
+                Err(unknown(
+                    "selector",
+                    word,
+                    keywords.chain(self.bound.iter().map(String::as_str)).collect::<Vec<_>>(),
+                ))
+            }
+            selector => Ok(selector),
+        }
+    }
+
+    /// A selector for nodes.
+    pub(super) fn node(&self, word: &str) -> Result<Selector, String> {
+        match self.selector(word)? {
+            Selector::Client(client) => Err(format!("{client} is a client; a node is meant here")),
+            selector => Ok(selector),
+        }
+    }
+
+    pub(super) fn client(&self, word: &str) -> Result<ClientId, String> {
+        match self.selector(word)? {
+            Selector::Client(client) => Ok(client),
+            other => Err(format!("{other} is a node; a client is meant here, as \"c1\"")),
+        }
+    }
+}

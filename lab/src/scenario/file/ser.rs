@@ -1,0 +1,208 @@
+//! How does serde write a value as one line of TOML?
+//!
+//! The `toml` crate's serializer would spread a step over several tables. Here an empty text stands for a value that is
+//! left out.
+
+use core::fmt::{Error, Write as _};
+
+use serde::ser::{self, Impossible, Serialize, Serializer};
+
+use super::{BARE, INLINE};
+
+type Result<T> = core::result::Result<T, Error>;
+
+/// Writes one value.
+pub(super) struct Line;
+
+/// A value as TOML.
+pub(super) fn line(value: &impl Serialize) -> String {
+    value.serialize(Line).unwrap_or_default()
+}
+
+/// An inline table without its braces.
+pub(super) fn entries(table: &str) -> &str {
+    table.strip_prefix("{ ").and_then(|rest| rest.strip_suffix(" }")).unwrap_or_default()
+}
+
+pub(super) fn table(entries: &[String]) -> String {
+    if entries.is_empty() { "{}".into() } else { format!("{{ {} }}", entries.join(", ")) }
+}
+
+pub(super) fn list(items: impl Iterator<Item = String>) -> String {
+    format!("[{}]", items.collect::<Vec<_>>().join(", "))
+}
+
+/// A text as TOML writes it on one line.
+pub(super) fn quote(text: &str) -> String {
+    let mut quoted = String::with_capacity(text.len() + 2);
+    quoted.push('"');
+    for letter in text.chars() {
+        match letter {
+            '"' => quoted.push_str("\\\""),
+            '\\' => quoted.push_str("\\\\"),
+            '\n' => quoted.push_str("\\n"),
+            '\t' => quoted.push_str("\\t"),
+            '\r' => quoted.push_str("\\r"),
+            letter if letter.is_control() => {
+                // Writing to a string cannot fail.
+                let _ = write!(quoted, "\\u{:04X}", u32::from(letter));
+            }
+            letter => quoted.push(letter),
+        }
+    }
+    quoted.push('"');
+    quoted
+}
+
+macro_rules! unused {
+    ($($method:ident($($argument:ty),*) -> $ok:ty;)+) => {
+        $(fn $method(self, $(_: $argument),*) -> Result<$ok> {
+            Err(Error)
+        })+
+    };
+}
+
+impl Serializer for Line {
+    type Ok = String;
+    type Error = Error;
+    type SerializeSeq = Parts;
+    type SerializeStruct = Parts;
+    type SerializeStructVariant = Parts;
+    type SerializeTuple = Impossible<String, Error>;
+    type SerializeTupleStruct = Impossible<String, Error>;
+    type SerializeTupleVariant = Impossible<String, Error>;
+    type SerializeMap = Impossible<String, Error>;
+
+    fn serialize_bool(self, flag: bool) -> Result<String> {
+        Ok(if flag { "true".into() } else { String::new() })
+    }
+
+    fn serialize_u32(self, number: u32) -> Result<String> {
+        Ok(number.to_string())
+    }
+
+    fn serialize_u64(self, number: u64) -> Result<String> {
+        Ok(number.to_string())
+    }
+
+    fn serialize_str(self, text: &str) -> Result<String> {
+        Ok(quote(text))
+    }
+
+    /// Bytes are text that is TOML already.
+    fn serialize_bytes(self, toml: &[u8]) -> Result<String> {
+        String::from_utf8(toml.to_vec()).map_err(|_| Error)
+    }
+
+    fn serialize_none(self) -> Result<String> {
+        Ok(String::new())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<String> {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<String> {
+        value.serialize(self)
+    }
+
+    fn serialize_unit_variant(self, _: &str, _: u32, key: &str) -> Result<String> {
+        Ok(if super::is_word(key) { quote(&key.to_ascii_lowercase()) } else { variant(key, "true") })
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, key: &str, value: &T) -> Result<String> {
+        Ok(variant(key, &value.serialize(self)?))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts> {
+        Ok(Parts::default())
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts> {
+        Ok(Parts::default())
+    }
+
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &'static str, _: usize) -> Result<Parts> {
+        Ok(Parts { variant, ..Parts::default() })
+    }
+
+    unused! {
+        serialize_i8(i8) -> String;
+        serialize_i16(i16) -> String;
+        serialize_i32(i32) -> String;
+        serialize_i64(i64) -> String;
+        serialize_u8(u8) -> String;
+        serialize_u16(u16) -> String;
+        serialize_f32(f32) -> String;
+        serialize_f64(f64) -> String;
+        serialize_char(char) -> String;
+        serialize_unit() -> String;
+        serialize_unit_struct(&str) -> String;
+        serialize_tuple(usize) -> Self::SerializeTuple;
+        serialize_tuple_struct(&str, usize) -> Self::SerializeTupleStruct;
+        serialize_tuple_variant(&str, u32, &str, usize) -> Self::SerializeTupleVariant;
+        serialize_map(Option<usize>) -> Self::SerializeMap;
+    }
+}
+
+fn variant(key: &str, value: &str) -> String {
+    format!("{{ {key} = {value} }}")
+}
+
+/// The elements of a list, or the entries of a table.
+#[derive(Default)]
+pub(super) struct Parts {
+    variant: &'static str,
+    parts: Vec<String>,
+    bare: Option<String>,
+}
+
+impl Parts {
+    fn field(&mut self, key: &str, value: String) {
+        match key {
+            _ if value.is_empty() => {}
+            BARE => self.bare = Some(value),
+            INLINE => self.parts.push(entries(&value).into()),
+            _ => self.parts.push(format!("{key} = {value}")),
+        }
+    }
+}
+
+impl ser::SerializeSeq for Parts {
+    type Ok = String;
+    type Error = Error;
+
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        value.serialize(Line).map(|value| self.parts.push(value))
+    }
+
+    fn end(self) -> Result<String> {
+        Ok(if self.parts.len() > 1 { list(self.parts.into_iter()) } else { self.parts.concat() })
+    }
+}
+
+impl ser::SerializeStruct for Parts {
+    type Ok = String;
+    type Error = Error;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
+        value.serialize(Line).map(|value| self.field(key, value))
+    }
+
+    fn end(self) -> Result<String> {
+        Ok(table(&self.parts))
+    }
+}
+
+impl ser::SerializeStructVariant for Parts {
+    type Ok = String;
+    type Error = Error;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
+        value.serialize(Line).map(|value| self.field(key, value))
+    }
+
+    fn end(self) -> Result<String> {
+        Ok(variant(self.variant, &self.bare.unwrap_or_else(|| table(&self.parts))))
+    }
+}

@@ -1,0 +1,305 @@
+//! How is the part of a file read that says what a run starts from?
+
+use quorumscope_core::entry::Class;
+use quorumscope_core::few;
+use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term, Time};
+use serde::Deserialize;
+
+use super::names::Names;
+use super::value::{Error, Result, Value};
+use crate::keys::Scheme;
+use crate::protocols::{Feature, Field, ProtocolName, Settings};
+use crate::scenario::{Scenario, Selector, has};
+use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload};
+
+/// Longest run: an hour of virtual time.
+const MAX_UNTIL: Span = Span::from_secs(3_600);
+
+pub(crate) const KEYS: [&str; 20] = [
+    "name",
+    "about",
+    "protocol",
+    "signer",
+    "nodes",
+    "voters",
+    "zones",
+    "seed",
+    "until",
+    "network",
+    "disk",
+    "machine",
+    "session_timeout",
+    "protocol-config",
+    "logs",
+    "node",
+    "rules",
+    "client",
+    "step",
+    "expect",
+];
+
+/// The keys of `[[client]]`.
+pub(crate) const CLIENT: [&str; 10] =
+    ["id", "operations", "keys", "think", "reads", "ttl", "timeout", "pause", "attempts", "class"];
+
+/// The keys of `[network]`.
+pub(crate) const NETWORK: [&str; 4] = ["latency", "between", "drop", "duplicate"];
+
+/// The default pause between two operations of a client.
+pub(super) const DEFAULT_THINK: (Span, Span) = (Span(100_000), Span(300_000));
+
+/// The keys of `[protocol-config]`.
+pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
+    let mut settings = Settings::default();
+    let profile = settings.profile(protocol).map(|_| "profile");
+    profile.into_iter().chain(settings.of_mut(protocol).fields().into_iter().map(|(key, _)| key)).collect()
+}
+
+/// The keys of `[node.n2]`. All nodes share one profile.
+pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
+    let settings = settings_keys(protocol).into_iter().filter(|key| *key != "profile");
+    ["disk", "skew", "drift", "term", "voted_for"].into_iter().chain(settings).collect()
+}
+
+/// Reads all but steps and expectations, over the defaults in `scenario`.
+pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
+    document.table(document.name, &KEYS)?;
+    scenario.protocol = document.need("protocol")?.parse(has::protocol)?;
+    scenario.nodes = document.need("nodes")?.nodes()?;
+    scenario.voters = scenario.nodes.clone();
+    let names = &Names::of(scenario);
+    // In the order of `KEYS`: the network needs the zones, and a node needs the common settings.
+    for value in (Value { names, ..document }).present(&KEYS) {
+        match value.name {
+            "name" => scenario.name = value.text()?.into(),
+            "about" => scenario.about = value.text()?.into(),
+            "signer" => scenario.signer = signer(value)?,
+            "voters" => scenario.voters = value.nodes()?,
+            "zones" => scenario.zones = value.zones()?,
+            "seed" => scenario.seed = value.integer((1 << 53) - 1)?,
+            "until" => scenario.until = until(value)?,
+            "network" => scenario.network = network(value, scenario.zones.len())?,
+            "disk" => scenario.disk = value.range()?,
+            "machine" => {
+                let index = value.one_of("machine", MachineKind::ALL.map(MachineKind::name).into())?;
+                scenario.machine.kind = MachineKind::ALL[index];
+            }
+            "session_timeout" => scenario.machine.session_timeout = Some(value.duration()?),
+            "protocol-config" => {
+                let table = value.table("[protocol-config]", &settings_keys(names.protocol))?;
+                scenario.settings = settings(table, Settings::default())?;
+            }
+            "logs" | "node" => single_nodes(value, scenario)?,
+            "rules" => scenario.rules_off = rules_off(value)?,
+            _ => {}
+        }
+    }
+    scenario.own.retain(|own| *own != NodeSetup::of(own.node));
+    let mut clients = Vec::new();
+    for value in document.tables("client")? {
+        clients.push(client(value.table("a client", &CLIENT)?, &clients)?);
+    }
+    if !clients.is_empty() {
+        scenario.clients = clients;
+    }
+    scenario.setup().validate().map_err(|error| {
+        let at = culprit(document, scenario, &error).map(|value| value.tree.span().start);
+        Error { at, message: error.to_string() }
+    })
+}
+
+/// The value that causes an error of the whole setup.
+fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
+    match error {
+        SetupError::UnknownVoter(_) => document.get("voters"),
+        SetupError::Given(impossible) => {
+            let key = impossible.node.map_or_else(|| "committed".into(), |node| node.to_string());
+            document.present(&["logs", "node"]).iter().find_map(|table| table.get(&key))
+        }
+        _ => {
+            let mut clients = scenario.clients.iter().zip(document.get("client")?.items());
+            let (client, table) = clients.find(|(client, _)| Some(client.id) == error.client())?;
+            table.get(match (client.timeout, client.pause) {
+                (Span(0), _) => "timeout",
+                (_, Span(0)) => "pause",
+                _ => "reads",
+            })
+        }
+    }
+}
+
+fn signer(value: Value<'_>) -> Result<Scheme> {
+    let protocol = value.names.protocol;
+    if !protocol.signs() {
+        return Err(value.error(&format!("\"signer\" says how nodes sign, and those of {} do not", protocol.name())));
+    }
+    Ok(Scheme::ALL[value.one_of("signer", Scheme::ALL.map(Scheme::name).into())?])
+}
+
+fn until(value: Value<'_>) -> Result<Time> {
+    let span = Some(value.duration()?).filter(|span| (Span(1)..=MAX_UNTIL).contains(span));
+    span.map(|span| Time(span.0)).ok_or_else(|| value.error("a run ends after more than 0s and at most 3600s"))
+}
+
+fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
+    let (protocol, mut off) = (table.names.protocol, Vec::new());
+    for value in table.entries()? {
+        let rule = has::rule(value.name).map_err(|message| value.error(&message))?;
+        if !protocol.has(rule) {
+            return Err(value.error(&format!("a run of {} cannot switch \"{}\" off", protocol.name(), value.name)));
+        }
+        if !value.flag()? {
+            off.push(rule);
+        }
+    }
+    few::sort(&mut off, |a, b| a < b);
+    Ok(off)
+}
+
+fn network(value: Value<'_>, zones: usize) -> Result<Network> {
+    let table = value.table("[network]", &NETWORK)?;
+    let pairs = table.read("between", |pairs| pairs.list("pairs as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
+    let mut between: Vec<Between> = Vec::new();
+    for pair in pairs.unwrap_or_default() {
+        let pair = pair.table("a pair of zones", &["zones", "latency"])?;
+        let named = pair.need("zones")?;
+        let [one, other] = named.items()[..] else { return Err(named.expected("two zones as [1, 2]")) };
+        let (one, other) = (one.count()?, other.count()?);
+        let (near, far) = (one.min(other), one.max(other));
+        if near == 0 || far as usize > zones {
+            return Err(named.error(&format!("\"zones\" names {zones} of them; here they are counted from 1")));
+        }
+        if near == far {
+            return Err(named.error("inside a zone the links have the network's own \"latency\""));
+        }
+        let zones = (near - 1, far - 1);
+        if between.iter().any(|known| known.zones == zones) {
+            return Err(named.error(&format!("the latency between zones {near} and {far} is there twice")));
+        }
+        between.push(Between { zones, latency: pair.need("latency")?.range()? });
+    }
+    Ok(Network {
+        latency: table.read("latency", Value::range)?.unwrap_or(Network::default().latency),
+        between,
+        drop_ppm: table.read("drop", Value::chance)?.unwrap_or(0),
+        duplicate_ppm: table.read("duplicate", Value::chance)?.unwrap_or(0),
+    })
+}
+
+/// Applies a table to settings.
+fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
+    let settings = all.of_mut(table.names.protocol);
+    if let Some(profile) = table.read("profile", Deserialize::deserialize)? {
+        settings.set_profile(profile);
+    }
+    for (key, field) in settings.fields() {
+        let Some(value) = table.get(key) else { continue };
+        match field {
+            Field::Count(count) => *count = value.count()?,
+            Field::Flag(flag) => *flag = value.flag()?,
+            Field::Duration(span) => *span = value.duration()?,
+            Field::Range(low, high) => (*low, *high) = value.range()?,
+            Field::Chance(ppm) => *ppm = value.chance()?,
+            Field::Zones(zones) => *zones = value.zones()?,
+        }
+    }
+    settings.check().map_err(|error| table.error(&error))?;
+    Ok(all)
+}
+
+/// Reads `[logs]` or `[node]`, whose keys are nodes.
+fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
+    let is_logs = value.name == "logs";
+    if is_logs && !scenario.protocol.supports(Feature::InitialState) {
+        let why = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
+        return Err(value.error(&format!("[logs] is for raft: a log of {} needs {why}", scenario.protocol.name())));
+    }
+    if scenario.own.is_empty() {
+        scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
+    }
+    let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
+    let keys: Vec<&str> = nodes.iter().map(String::as_str).chain(is_logs.then_some("committed")).collect();
+    let table = value.table(value.name, &keys)?;
+    scenario.committed = table.read("committed", LogIndex::deserialize)?.unwrap_or(scenario.committed);
+    for (own, key) in scenario.own.iter_mut().zip(keys) {
+        match table.get(key) {
+            Some(value) if is_logs => own.log = log(value)?,
+            Some(value) => node(value, own, &scenario.settings)?,
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+fn log(value: Value<'_>) -> Result<Vec<Term>> {
+    let text = value.text().map_err(|_| value.expected("the terms of a log's entries, as \"1 1 2\""))?;
+    let term = |word: &str| {
+        let term = word.parse().ok().filter(|term| (1..=Term::MAX.0).contains(term)).map(Term);
+        let refuse = || format!("\"{word}\" is no term: a log is given by the terms of its entries, as \"1 1 2\"");
+        term.ok_or_else(|| value.error(&refuse()))
+    };
+    text.split_whitespace().map(term).collect()
+}
+
+fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> {
+    let protocol = value.names.protocol;
+    let table = value.table("the settings of one node", &node_keys(protocol))?;
+    for value in table.entries()? {
+        match value.name {
+            "disk" => own.disk = Some(value.range()?),
+            "skew" => own.skew = value.duration()?,
+            "drift" => own.rate_ppm = value.clock_rate()?,
+            "term" if protocol.supports(Feature::InitialState) => own.term = Some(Term(value.integer(Term::MAX.0)?)),
+            "voted_for" if protocol.supports(Feature::InitialState) => own.voted_for = Some(candidate(value)?),
+            key if protocol.supports(Feature::NodeSettings) && !["term", "voted_for"].contains(&key) => {}
+            key => {
+                let fix = format!("in {} a node may have its own disk, skew, drift", protocol.name());
+                return Err(value.error(&format!("\"{key}\" of one node is for raft; {fix}")));
+            }
+        }
+    }
+    own.settings = Some(settings(table, common.clone())?).filter(|settings| settings != common);
+    Ok(())
+}
+
+fn candidate(value: Value<'_>) -> Result<NodeId> {
+    let word = value.text()?;
+    let node = word.parse().ok().filter(|node| value.names.nodes.contains(node));
+    node.ok_or_else(|| value.error(&format!("\"{word}\" is none of the nodes of this scenario")))
+}
+
+fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
+    let mut client = ClientSetup::by_hand(ClientId(others.iter().map(|other| other.id.0).max().unwrap_or(0) + 1));
+    for value in table.present(&CLIENT) {
+        match (value.name, &mut client.workload) {
+            ("id", _) => match Selector::named(value.text()?) {
+                Selector::Client(id) => client.id = id,
+                other => return Err(value.error(&format!("\"{other}\" is not a client: write c1, c2, …"))),
+            },
+            ("timeout", _) => client.timeout = value.duration()?,
+            ("pause", _) => client.pause = value.duration()?,
+            ("attempts", _) => client.attempts = value.count()?,
+            ("operations", workload) => *workload = Some(Workload::of(value.count()?, 3, DEFAULT_THINK)),
+            ("keys", Some(workload)) => workload.keys = value.count()?,
+            ("think", Some(workload)) => workload.think = value.range()?,
+            ("ttl", Some(workload)) => workload.ttl = Some(value.range()?),
+            ("reads", Some(workload)) => {
+                let index = value.one_of("way to read", vec!["log", "index", "lease", "stale"])?;
+                workload.reads = (index > 0).then(|| ReadHow::deserialize(value)).transpose()?;
+            }
+            ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
+                (0, Some(workload)) => workload.mixed = true,
+                (0, None) => return Err(value.error("\"mixed\" needs \"operations\"; a proposal can name its class")),
+                _ => client.class = Class::deserialize(value)?,
+            },
+            (key, _) => return Err(value.error(&format!("\"{key}\" needs \"operations\", the number of them"))),
+        }
+    }
+    if others.iter().any(|other| other.id == client.id) {
+        return Err(table.error(&format!("client {} is named twice", client.id)));
+    }
+    Ok(client)
+}

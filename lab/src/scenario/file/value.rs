@@ -1,0 +1,230 @@
+//! How does an error in a scenario file find its line and its key?
+//!
+//! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and the
+//! names that are valid there.
+
+use quorumscope_core::few;
+use quorumscope_core::types::{NodeId, Span};
+use toml::Spanned;
+use toml::de::DeValue;
+
+use super::names::Names;
+use crate::scenario::{MAX_NODES, units};
+use crate::sim::MAX_RATE_PPM;
+use crate::suggest::unknown;
+
+/// What is wrong, and at which byte of the text.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(super) struct Error {
+    pub(super) at: Option<usize>,
+    pub(super) message: String,
+}
+
+pub(super) type Result<T> = core::result::Result<T, Error>;
+
+/// A value in a scenario file.
+#[derive(Clone, Copy)]
+pub(super) struct Value<'a> {
+    pub(super) tree: &'a Spanned<DeValue<'a>>,
+    /// What errors call it: its key, or a description of a table.
+    pub(super) name: &'a str,
+    pub(super) names: &'a Names,
+    /// The keys of this table that an enclosing type reads.
+    pub(super) outer: &'a [&'a str],
+}
+
+impl<'a> Value<'a> {
+    pub(super) fn toml(self) -> &'a DeValue<'a> {
+        self.tree.get_ref()
+    }
+
+    /// An error at this value. It starts with the key, unless the message has it.
+    pub(super) fn error(self, message: &str) -> Error {
+        let key = self.name;
+        let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
+        let message = if has_key || self.toml().is_table() { message.into() } else { format!("{key}: {message}") };
+        Error { at: Some(self.tree.span().start), message }
+    }
+
+    /// An error at one key of this table, or at the table if it lacks the key.
+    pub(super) fn error_at(self, key: &str, message: &str) -> Error {
+        Error { at: Some(self.get(key).unwrap_or(self).tree.span().start), message: message.into() }
+    }
+
+    pub(super) fn expected(self, what: &str) -> Error {
+        self.error(&format!("expected {what}, found {}", self.toml().type_str()))
+    }
+
+    /// Gives this value's position to an error that has none.
+    pub(super) fn locate(self, error: Error) -> Error {
+        match error.at {
+            Some(_) => error,
+            None if self.toml().is_table() => self.error(&format!("{} {error}", self.name)),
+            None => self.error(&error.message),
+        }
+    }
+
+    /// This value as a table that has no other keys than these.
+    pub(super) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
+        let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
+        match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
+            Some(entry) => {
+                Err(self.error_at(entry.name, &format!("{} (in {name})", unknown("key", entry.name, known))))
+            }
+            None => Ok(Self { name, ..self }),
+        }
+    }
+
+    /// The values of a table.
+    pub(super) fn entries(self) -> Result<Vec<Self>> {
+        let table = self.toml().as_table().ok_or_else(|| self.expected("a table"))?;
+        Ok(table.keys().filter_map(|key| self.get(key.get_ref())).collect())
+    }
+
+    /// The elements of a list. Any other value counts as a list of one.
+    pub(super) fn items(self) -> Vec<Self> {
+        self.toml()
+            .as_array()
+            .map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
+    }
+
+    /// The elements of a list; `shape` describes it for the error.
+    pub(super) fn list(self, shape: &str) -> Result<Vec<Self>> {
+        if self.toml().is_array() { Ok(self.items()) } else { Err(self.expected(shape)) }
+    }
+
+    /// The tables written as `[[key]]`.
+    pub(super) fn tables(self, key: &str) -> Result<Vec<Self>> {
+        self.get(key).map_or(Ok(Vec::new()), |value| value.list(&format!("a list, written as [[{key}]]")))
+    }
+
+    pub(super) fn get(self, key: &str) -> Option<Self> {
+        let (name, tree) = self.toml().as_table()?.get_key_value(key)?;
+        Some(Self { tree, name: name.get_ref(), outer: &[], ..self })
+    }
+
+    pub(super) fn need(self, key: &str) -> Result<Self> {
+        self.get(key).ok_or_else(|| self.error(&format!("{} needs \"{key}\"", self.name)))
+    }
+
+    /// The values of those keys that the table has.
+    pub(super) fn present(self, keys: &[&str]) -> Vec<Self> {
+        keys.iter().filter_map(|key| self.get(key)).collect()
+    }
+
+    /// Reads an optional key.
+    pub(super) fn read<T>(self, key: &str, read: fn(Self) -> Result<T>) -> Result<Option<T>> {
+        self.get(key).map(read).transpose()
+    }
+
+    pub(super) fn text(self) -> Result<&'a str> {
+        self.toml().as_str().ok_or_else(|| self.expected("a text in quotes"))
+    }
+
+    /// A text, parsed.
+    pub(super) fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
+        parse(self.text()?).map_err(|message| self.error(&message))
+    }
+
+    /// The index of this text in a closed list.
+    pub(super) fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
+        self.parse(|word| known.iter().position(|name| *name == word).ok_or_else(|| unknown(what, word, known)))
+    }
+
+    pub(super) fn flag(self) -> Result<bool> {
+        self.toml().as_bool().ok_or_else(|| self.expected("true or false"))
+    }
+
+    pub(super) fn only_true(self) -> Result<()> {
+        if self.flag()? { Ok(()) } else { Err(self.error("only true has a meaning here; leave the line out instead")) }
+    }
+
+    pub(super) fn integer(self, most: u64) -> Result<u64> {
+        let number = self.toml().as_integer().ok_or_else(|| self.expected("a whole number"))?;
+        let number = u64::from_str_radix(number.as_str(), number.radix()).ok().filter(|number| *number <= most);
+        number.ok_or_else(|| self.error(&format!("expected a whole number from 0 to {most}")))
+    }
+
+    pub(super) fn count(self) -> Result<u32> {
+        self.integer(u32::MAX.into()).map(|number| number as u32)
+    }
+
+    pub(super) fn duration(self) -> Result<Span> {
+        if self.toml().is_str() { self.parse(units::read_span) } else { Err(self.expected("a duration as \"150ms\"")) }
+    }
+
+    /// Two durations, or one for both ends.
+    pub(super) fn range(self) -> Result<(Span, Span)> {
+        let (low, high) = match self.items()[..] {
+            [_] if self.toml().is_str() => (self.duration()?, self.duration()?),
+            [low, high] => (low.duration()?, high.duration()?),
+            _ => return Err(self.expected("two durations as [\"5ms\", \"15ms\"]")),
+        };
+        if low <= high { Ok((low, high)) } else { Err(self.error("write the shorter duration first")) }
+    }
+
+    /// A decimal in parts per million.
+    fn ppm(self) -> Result<u32> {
+        let text = match self.toml() {
+            DeValue::Integer(number) => number.as_str(),
+            DeValue::Float(number) => number.as_str(),
+            _ => return Err(self.expected("a rate as 0.05")),
+        };
+        units::read_ppm(text).map_err(|message| self.error(&message))
+    }
+
+    pub(super) fn clock_rate(self) -> Result<u32> {
+        match self.ppm()? {
+            0 => Err(self.error("a clock that stands still is a pause: write a rate above 0, as 1.0002")),
+            ppm @ 1..=MAX_RATE_PPM => Ok(ppm),
+            _ => Err(self.error("a clock runs at most ten times as fast as true time")),
+        }
+    }
+
+    pub(super) fn chance(self) -> Result<u32> {
+        Some(self.ppm()?).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| self.error("a chance is at most 1"))
+    }
+
+    /// A number of nodes, or their names; sorted.
+    pub(super) fn nodes(self) -> Result<Vec<NodeId>> {
+        if self.toml().is_integer() {
+            return match self.count()? {
+                count @ 1..=MAX_NODES => Ok((1..=count).map(NodeId).collect()),
+                _ => Err(self.error(&format!("a run has 1 to {MAX_NODES} nodes"))),
+            };
+        }
+        let mut nodes = Vec::new();
+        for name in self.list("a number of nodes, or a list as [\"n1\", \"n2\"]")? {
+            nodes.push(name.parse(|word| word.parse::<NodeId>().map_err(|error| error.to_string()))?);
+        }
+        let (written, nodes) = (nodes.len(), few::distinct(nodes));
+        match nodes.last() {
+            None => Err(self.error("a run needs at least one node")),
+            Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("nodes are named n1 to n{MAX_NODES}"))),
+            Some(_) if nodes.len() < written => Err(self.error("a node is named twice")),
+            Some(_) => Ok(nodes),
+        }
+    }
+
+    /// Disjoint lists of the scenario's nodes.
+    pub(super) fn zones(self) -> Result<Vec<Vec<NodeId>>> {
+        let shape = "zones as [[\"n1\", \"n2\"], [\"n3\"]]";
+        let mut zones: Vec<Vec<NodeId>> = Vec::new();
+        for zone in self.list(shape)? {
+            zone.list(shape)?;
+            let nodes = zone.nodes()?;
+            for node in &nodes {
+                if !self.names.nodes.contains(node) {
+                    let message = format!("{} names {node}, which is not one of the nodes", self.name);
+                    return Err(Error { at: Some(zone.tree.span().start), message });
+                }
+                if zones.iter().any(|other| other.contains(node)) {
+                    return Err(zone.error(&format!("{node} is in two zones")));
+                }
+            }
+            zones.push(nodes);
+        }
+        Ok(zones)
+    }
+}

@@ -1,0 +1,254 @@
+//! How is a scenario written as TOML?
+//!
+//! In one canonical form: reading the text gives the same scenario again. Defaults are left out, so that a file shows
+//! what is special about it.
+
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::command;
+use super::ser::{entries, line, list, quote, table};
+use super::setup::DEFAULT_THINK;
+use super::steps::ANY;
+use crate::protocols::{Field, ProtocolName, Settings};
+use crate::scenario::sentence::{role_name, wait_text};
+use crate::scenario::units::{print_ppm, print_span};
+use crate::scenario::{Bound, Comparison, Cue, Expect, Fact, Scenario, Selector, Step, When};
+use crate::sim::{Between, ClientSetup, Network, TRUE_RATE_PPM};
+
+/// A file that is being written.
+#[derive(Default)]
+struct File {
+    text: String,
+    /// The header of the current table. It is written with the table's first line.
+    header: String,
+}
+
+impl File {
+    fn table(&mut self, name: &str) {
+        self.header = format!("\n[{name}]\n");
+    }
+
+    fn line(&mut self, line: &str) {
+        self.text.extend([core::mem::take(&mut self.header).as_str(), line, "\n"]);
+    }
+
+    /// Writes a key, unless its value is left out.
+    fn put(&mut self, key: &str, value: String) {
+        self.put_if(!value.is_empty(), key, value);
+    }
+
+    fn put_if(&mut self, wanted: bool, key: &str, value: String) {
+        if wanted {
+            self.line(&format!("{key} = {value}"));
+        }
+    }
+
+    fn head(&mut self, scenario: &Scenario) {
+        let default = Scenario::new(scenario.protocol, 1, 1);
+        self.put("name", quote(&scenario.name));
+        self.put_if(!scenario.about.is_empty(), "about", quote(&scenario.about));
+        self.put("protocol", quote(scenario.protocol.name()));
+        self.put_if(scenario.signer != default.signer, "signer", quote(scenario.signer.name()));
+        self.put("nodes", count_or_names(&scenario.nodes));
+        self.put_if(scenario.voters != scenario.nodes, "voters", count_or_names(&scenario.voters));
+        self.put_if(!scenario.zones.is_empty(), "zones", zones(&scenario.zones));
+        self.put("seed", line(&scenario.seed));
+        self.put("until", span(Span(scenario.until.0)));
+        self.put_if(scenario.disk != default.disk, "disk", range(scenario.disk));
+        self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
+        self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
+    }
+
+    fn network(&mut self, network: &Network) {
+        let pair = |Between { zones: (one, other), latency }: &Between| {
+            format!("{{ zones = [{}, {}], latency = {} }}", one + 1, other + 1, range(*latency))
+        };
+        self.table("network");
+        self.put_if(network.latency != Network::default().latency, "latency", range(network.latency));
+        self.put_if(!network.between.is_empty(), "between", list(network.between.iter().map(pair)));
+        self.put_if(network.drop_ppm > 0, "drop", print_ppm(network.drop_ppm));
+        self.put_if(network.duplicate_ppm > 0, "duplicate", print_ppm(network.duplicate_ppm));
+    }
+
+    /// The settings that differ from `base`.
+    fn settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
+        let (settings, base) = (settings.of_mut(protocol), base.of_mut(protocol));
+        if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
+            self.put("profile", quote(profile.name()));
+            base.set_profile(profile);
+        }
+        for ((key, field), _) in settings.fields().into_iter().zip(base.fields()).filter(|(own, base)| own != base) {
+            let value = match field {
+                Field::Count(count) => count.to_string(),
+                Field::Flag(flag) => flag.to_string(),
+                Field::Duration(duration) => span(*duration),
+                Field::Range(low, high) => range((*low, *high)),
+                Field::Chance(ppm) => print_ppm(*ppm),
+                Field::Zones(lists) => zones(lists),
+            };
+            self.put(key, value);
+        }
+    }
+
+    fn single_nodes(&mut self, scenario: &Scenario) {
+        self.table("logs");
+        for own in &scenario.own {
+            let terms: Vec<String> = own.log.iter().map(line).collect();
+            self.put_if(!terms.is_empty(), &own.node.to_string(), quote(&terms.join(" ")));
+        }
+        self.put_if(scenario.committed.0 > 0, "committed", line(&scenario.committed));
+        for own in &scenario.own {
+            self.table(&format!("node.{}", own.node));
+            self.put("disk", own.disk.map(range).unwrap_or_default());
+            self.put_if(own.skew > Span(0), "skew", span(own.skew));
+            self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", print_ppm(own.rate_ppm));
+            self.put("term", line(&own.term));
+            self.put("voted_for", line(&own.voted_for.map(Selector::Node)));
+            if let Some(settings) = &own.settings {
+                self.settings(scenario.protocol, settings.clone(), scenario.settings.clone());
+            }
+        }
+    }
+
+    fn client(&mut self, client: &ClientSetup) {
+        let default = ClientSetup::by_hand(client.id);
+        self.table("[client]");
+        self.put("id", quote(&client.id.to_string()));
+        if let Some(workload) = client.workload {
+            self.put("operations", line(&workload.operations));
+            self.put("keys", line(&workload.keys));
+            self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
+            self.put("reads", line(&workload.reads));
+            self.put("ttl", workload.ttl.map(range).unwrap_or_default());
+        }
+        self.put_if(client.timeout != default.timeout, "timeout", span(client.timeout));
+        self.put_if(client.pause != default.pause, "pause", span(client.pause));
+        self.put_if(client.attempts != default.attempts, "attempts", line(&client.attempts));
+        let mixed = client.workload.is_some_and(|workload| workload.mixed);
+        self.put_if(mixed, "class", quote("mixed"));
+        self.put_if(!mixed && client.class != default.class, "class", line(&client.class));
+    }
+
+    /// A step that waits inherits the time of the step `before` it.
+    fn step(&mut self, step: &Step, before: Time) {
+        self.table("[step]");
+        self.put_if(step.wait.is_none() || step.at != before, "at", span(Span(step.at.0)));
+        if let Some(wait) = &step.wait {
+            wait.cue.iter().for_each(|awaited| self.line(&cue(awaited)));
+            self.put("within", wait.within.map(span).unwrap_or_default());
+            self.put_if(wait.delay > Span(0), "delay", span(wait.delay));
+        }
+        self.put("after", line(&step.after));
+        let bind: Vec<_> = step.bind.iter().map(|(name, to)| format!("{} = {}", quote(name), line(to))).collect();
+        self.put_if(!bind.is_empty(), "bind", table(&bind));
+        body(step).iter().for_each(|body| self.line(body));
+    }
+
+    fn expect(&mut self, expect: &Expect) {
+        self.table("[expect]");
+        match expect.when {
+            When::At(time) => self.put("at", span(Span(time.0))),
+            When::By(time) => self.put("by", span(Span(time.0))),
+            When::Always => self.line("always = true"),
+        }
+        facts(&expect.facts).iter().for_each(|fact| self.line(fact));
+    }
+}
+
+pub(crate) fn scenario(scenario: &Scenario) -> String {
+    let mut file = File::default();
+    file.head(scenario);
+    file.network(&scenario.network);
+    file.table("protocol-config");
+    file.settings(scenario.protocol, scenario.settings.clone(), Settings::default());
+    file.single_nodes(scenario);
+    file.table("rules");
+    scenario.rules_off.iter().for_each(|rule| file.put(&quote(rule.name()), "false".into()));
+    scenario.clients.iter().for_each(|client| file.client(client));
+    let mut before = Time(0);
+    for step in &scenario.steps {
+        file.step(step, before);
+        before = step.at;
+    }
+    scenario.expect.iter().for_each(|expect| file.expect(expect));
+    file.text
+}
+
+/// An expectation in one line, for reports.
+pub(crate) fn expect_text(expect: &Expect) -> String {
+    let when = match expect.when {
+        When::At(time) => format!("at {}", print_span(Span(time.0))),
+        When::By(time) => format!("by {}", print_span(Span(time.0))),
+        When::Always => "always".into(),
+    };
+    format!("{when}: {}", facts(&expect.facts).join(", "))
+}
+
+/// A step in one line, for reports.
+pub(crate) fn step_text(step: &Step) -> String {
+    let when = step.wait.as_ref().map_or_else(|| format!("at {}", print_span(Span(step.at.0))), wait_text);
+    match body(step) {
+        Some(body) => format!("{when}: {body}"),
+        None if step.bind.is_empty() => when,
+        None => format!("{when}: bind"),
+    }
+}
+
+fn body(step: &Step) -> Option<String> {
+    let expect = (!step.expect.is_empty()).then(|| format!("expect = {}", table(&facts(&step.expect))));
+    step.command.as_ref().map(command::write).or(expect)
+}
+
+fn facts(facts: &[Fact]) -> Vec<String> {
+    facts.iter().map(|fact| entries(&line(fact)).into()).collect()
+}
+
+fn cue(cue: &Cue) -> String {
+    match cue {
+        Cue::Facts(all) => format!("when = {}", phrase(all).map_or_else(|| table(&facts(all)), |words| quote(&words))),
+        Cue::Message { arrives, pattern } => {
+            let event = if *arrives { "arrived" } else { "sent" };
+            let mut parts = vec![format!("{event} = {}", quote(pattern.kind.as_deref().unwrap_or(ANY)))];
+            for (key, ends) in [("from", &pattern.from), ("to", &pattern.to)] {
+                parts.extend((!ends.is_empty()).then(|| format!("{key} = {}", line(ends))));
+            }
+            format!("after = {}", table(&parts))
+        }
+    }
+}
+
+/// Facts in a few words, if they have such a form.
+fn phrase(facts: &[Fact]) -> Option<String> {
+    let word = |nodes: &[Selector]| match nodes {
+        [node] => Some(node.to_string()).filter(|name| !name.contains(char::is_whitespace)),
+        _ => None,
+    };
+    Some(match facts {
+        [Fact::Leaders(0)] => "no node leads".into(),
+        [Fact::Leaders(1)] => "a node leads".into(),
+        [Fact::Leader(node)] => format!("{} leads", word(core::slice::from_ref(node))?),
+        [Fact::Role { node, is }] => format!("{} is {}", word(node)?, role_name(*is)),
+        [Fact::Term(Comparison { node, is: Bound::Exactly(term) })] => format!("{} is in term {term}", word(node)?),
+        _ => return None,
+    })
+}
+
+fn count_or_names(nodes: &[NodeId]) -> String {
+    if nodes.iter().zip(1u32..).all(|(node, number)| node.0 == number) { nodes.len().to_string() } else { names(nodes) }
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    list(nodes.iter().map(|node| quote(&node.to_string())))
+}
+
+fn zones(zones: &[Vec<NodeId>]) -> String {
+    list(zones.iter().map(|zone| names(zone)))
+}
+
+pub(super) fn range((low, high): (Span, Span)) -> String {
+    format!("[{}, {}]", span(low), span(high))
+}
+
+pub(super) fn span(span: Span) -> String {
+    quote(&print_span(span))
+}

@@ -1,0 +1,41 @@
+//! Does `[network]` survive writing and reading?
+
+use quorumscope_core::types::Span;
+
+use crate::scenario::Scenario;
+use crate::sim::Between;
+
+const ZONES: &str = "protocol = \"raft\"\nnodes = 3\nzones = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[network]\n";
+
+fn between(pairs: &str) -> Result<Scenario, String> {
+    Scenario::from_toml(&format!("{ZONES}between = {pairs}\n")).map_err(|error| error.to_string())
+}
+
+#[test]
+fn pairs_of_zones_survive_print_and_read() {
+    let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
+    let scenario = between(pairs).expect("it is right");
+    let millis = Span::from_millis;
+    let wanted = [
+        Between { zones: (0, 1), latency: (millis(40), millis(60)) },
+        Between { zones: (0, 2), latency: (millis(9), millis(9)) },
+    ];
+    assert_eq!(scenario.network.between, wanted);
+    assert_eq!(Scenario::from_toml(&scenario.to_toml()), Ok(scenario));
+}
+
+#[test]
+fn what_is_no_pair_of_two_zones_is_refused_in_one_line() {
+    let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
+    let refused = |pairs: String| between(&pairs).expect_err("it is wrong");
+    let counted = "line 5: \"zones\" names 3 of them; here they are counted from 1";
+    assert_eq!(refused(format!("[{}]", pair("[0, 1]"))), counted);
+    assert_eq!(refused(format!("[{}]", pair("[1, 4]"))), counted);
+    let own = "line 5: zones: inside a zone the links have the network's own \"latency\"";
+    assert_eq!(refused(format!("[{}]", pair("[2, 2]"))), own);
+    let twice = refused(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
+    assert_eq!(twice, "line 5: zones: the latency between zones 1 and 2 is there twice");
+    for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
+        assert!(refused(wrong.into()).starts_with("line 5: "), "{wrong}");
+    }
+}
