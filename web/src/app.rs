@@ -10,7 +10,6 @@ use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, Keys, SizeWatch};
 use crate::keys;
-use crate::link;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
@@ -213,7 +212,7 @@ impl Component for App {
             Message::WindowSize(size) => self.window = size,
             Message::Still(still) => self.model.pace = pace(still),
             Message::Reseed(seed) => {
-                if let Some(scenario) = link::reseeded(&self.model.scenario, seed) {
+                if let Some(scenario) = self.model.scenario.reseeded(seed) {
                     self.act(context, Action::Open { scenario, at: None });
                 }
             }
@@ -282,7 +281,7 @@ impl Component for App {
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.sheet == Some(Sheet::Help) { { help(&self.on) } }
-                if model.sheet == Some(Sheet::Share) { { share(&model.note, model.lecture, link::seed(&model.scenario).is_some(), &self.on) } }
+                if model.sheet == Some(Sheet::Share) { { share(&model.note, model.lecture, model.scenario.parsed().is_some(), &self.on) } }
                 if model.blank { { self.blank() } }
                 <Glossary />
             </div>
@@ -466,7 +465,7 @@ impl App {
             insight: insight.clone(),
             selection: *selection,
             offers: self.model.offered(),
-            machine: self.model.machine,
+            machine: self.model.scenario.machine(),
             subscribed: self.model.subscribed.clone(),
             on: self.on.clone(),
         };
@@ -476,7 +475,7 @@ impl App {
     fn clients(&self) -> Html {
         let Model { cursor, selection, .. } = &self.model;
         let (view, to) = (cursor.view.clone(), selection.and_then(Selection::node));
-        let (machine, pending, offers) = (self.model.machine, self.model.pending(), self.model.offered());
+        let (machine, pending, offers) = (self.model.scenario.machine(), self.model.pending(), self.model.offered());
         part(ClientsProps { view, to, machine, pending, offers, on: self.on.clone() }, clients)
     }
 

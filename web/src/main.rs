@@ -5,6 +5,7 @@
 //! records come from, `scene` for what is drawn where.
 
 mod app;
+mod document;
 mod js;
 mod keys;
 mod lessons;

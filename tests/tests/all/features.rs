@@ -96,7 +96,9 @@ const CASES: [Case; 72] = [
             (Span::from_millis(1), (Span::from_millis(2), Span::from_millis(2)));
     }),
     ("hybrid-under-attack", "nobody who lies", honest),
-    ("hybrid-under-attack", "signs that are forgotten at once", |scenario| scenario.threat.window = Span(10)),
+    ("hybrid-under-attack", "signs that are forgotten at once", |scenario| {
+        scenario.settings.hybrid.threat.window = Span(10)
+    }),
     ("pbft-convicted", "nobody who lies", honest),
     ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.settings.pbft.evidence = false),
     ("hotstuff-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hotstuff.evidence = false),

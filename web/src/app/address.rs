@@ -10,13 +10,13 @@
 use yew::prelude::*;
 
 use super::{App, Message};
+use crate::document::Document;
 use crate::js;
 use crate::link::{self, Opened};
 use crate::model::cursor::Place;
 use crate::model::lesson;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Notice};
-use crate::shared::Shared;
 use crate::source::live;
 use crate::words::notice;
 
@@ -35,7 +35,7 @@ pub(super) struct Address {
 
 #[derive(Clone, PartialEq)]
 struct Said {
-    scenario: Shared<String>,
+    scenario: Document,
     place: Place,
     views: Views,
     lecture: bool,

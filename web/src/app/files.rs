@@ -48,7 +48,7 @@ impl App {
         let records = self.model.cursor.records(MOST_RECORDS);
         spawn_local(async move {
             let name = file::name(&run);
-            on.emit(match file::text(&run, &scenario, &records).await {
+            on.emit(match file::text(&run, scenario.text(), &records).await {
                 Ok(text) if js::files::save(&name, &text) => said(notice::saved(&name), false),
                 Ok(_) => said(notice::NOT_SAVED.into(), true),
                 Err(reason) => said(reason, true),

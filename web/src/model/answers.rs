@@ -6,7 +6,7 @@ use quorumscope_core::types::Time;
 use super::cursor::{Place, instant};
 use super::playing::{AHEAD, Goal};
 use super::{Effect, Model, Notice};
-use crate::link;
+use crate::document::Document;
 use crate::shared::Shared;
 use crate::source::{Answer, Offers, Request};
 use crate::words;
@@ -21,13 +21,13 @@ impl Model {
                 if self.file.take().is_some() {
                     self.offers = Offers::SIMULATION;
                 }
-                self.void(scenario);
+                self.void(scenario.as_str().into());
             }
             Answer::Records { records, known } => {
                 self.cursor.push(records, known);
                 return self.arrive();
             }
-            Answer::Acted { at, scenario } => return self.acted(at, scenario),
+            Answer::Acted { at, scenario } => return self.acted(at, scenario.as_str().into()),
             Answer::Refused { reason } => {
                 self.acting = None;
                 if matches!(self.commanded.take(), Some(Command::Propose { .. })) {
@@ -77,7 +77,7 @@ impl Model {
     }
 
     /// Forgets all that is known of a run, for this one.
-    pub(super) fn void(&mut self, scenario: String) {
+    pub(super) fn void(&mut self, scenario: Document) {
         self.keep(scenario);
         self.finished = false;
         self.expectations = Shared::default();
@@ -88,14 +88,12 @@ impl Model {
     }
 
     /// Keeps the scenario as the source knows it now, and what the panels ask of it again and again.
-    fn keep(&mut self, scenario: String) {
-        self.machine = link::machine(&scenario);
-        self.last_step = link::last_step(&scenario);
-        self.subscribed = Shared::new(link::subscribed(&scenario));
-        self.scenario = Shared::new(scenario);
+    fn keep(&mut self, scenario: Document) {
+        self.subscribed = Shared::new(scenario.subscribed());
+        self.scenario = scenario;
     }
 
-    pub(super) fn acted(&mut self, at: Time, scenario: String) -> Vec<Effect> {
+    pub(super) fn acted(&mut self, at: Time, scenario: Document) -> Vec<Effect> {
         if !self.offers.past {
             self.acting = None;
             if let Some(command) = self.commanded.take().filter(|_| !self.following) {

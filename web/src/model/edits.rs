@@ -12,20 +12,19 @@ use super::lesson;
 use super::playing::{AHEAD, BEFORE_MS, Goal};
 use super::selection::Tool;
 use super::{Effect, Model};
-use crate::link;
+use crate::document::Document;
 use crate::scenarios;
 use crate::scene::motion::Micros;
-use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Offers, Request};
 
-/// How many steps can be taken back: each keeps a scenario's text.
+/// How many steps can be taken back: each keeps a scenario.
 const UNDO_LIMIT: usize = 200;
 
 /// A run as it was before something was done: enough to bring it back.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Past {
-    scenario: Shared<String>,
+    scenario: Document,
     known: Micros,
     place: Place,
 }
@@ -78,13 +77,13 @@ impl Model {
         let (from, to) = if back { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
         let Some(past) = from.pop() else { return Vec::new() };
         to.push(now);
-        if link::name(&past.scenario) == link::name(&self.scenario) {
+        if past.scenario.name() == self.scenario.name() {
             self.notice = None;
         } else {
             self.leave(&past.scenario);
         }
         self.lesson = self.lesson_of(&past.scenario);
-        self.load(past.scenario.to_string(), past.known.max(past.place.time), Goal::Place(past.place))
+        self.load(past.scenario, past.known.max(past.place.time), Goal::Place(past.place))
     }
 
     /// Shows a run from a file. Nothing can be done to it; an undo goes back to the run before.
@@ -92,10 +91,11 @@ impl Model {
         if !self.scenario.is_empty() {
             self.remember(self.now());
         }
-        self.leave(&trace.scenario);
+        let scenario = trace.scenario.as_str().into();
+        self.leave(&scenario);
         (self.goal, self.opening, self.lesson) = (None, None, None);
         let end = trace.end();
-        self.void(trace.scenario);
+        self.void(scenario);
         self.file = Some(trace.file);
         self.offers = Offers::RECORDED;
         self.finished = true;
@@ -105,8 +105,8 @@ impl Model {
     }
 
     /// Leaves a run for that of this scenario: nothing that was chosen, done, said or typed beside it stays.
-    fn leave(&mut self, scenario: &str) {
-        self.speed = link::speed(scenario);
+    fn leave(&mut self, scenario: &Document) {
+        self.speed = scenario.speed();
         self.selection = None;
         self.search = None;
         self.tool = Tool::Select;
@@ -120,23 +120,24 @@ impl Model {
         self.run += 1;
     }
 
-    pub(super) fn open(&mut self, scenario: String, at: Option<Place>) -> Vec<Effect> {
-        let whole = link::canonical(&scenario);
-        if let Some(of) = lesson::taught_in(&whole).filter(|of| at.is_none() && lesson::is_same(of.toml, &whole)) {
+    pub(super) fn open(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
+        if let Some(of) =
+            lesson::taught_in(&scenario).filter(|of| at.is_none() && lesson::is_same(&of.toml.into(), &scenario))
+        {
             return self.resume(of);
         }
         // The same run from its beginning is no other: there would be nothing to take back.
-        if !self.scenario.is_empty() && whole != *self.scenario {
+        if !self.scenario.is_empty() && scenario != self.scenario {
             self.remember(self.now());
         }
-        self.lesson = self.lesson_of(&whole);
+        self.lesson = self.lesson_of(&scenario);
         self.begin(scenario, at)
     }
 
     /// Begins a run at a place, or at its key moment.
-    pub(super) fn begin(&mut self, scenario: String, at: Option<Place>) -> Vec<Effect> {
+    pub(super) fn begin(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
         self.leave(&scenario);
-        let name = link::name(&scenario);
+        let name = scenario.name().to_owned();
         let page = self.lesson.filter(|lesson| lesson.of.title == name).map_or("", |lesson| lesson.shown().when);
         let key = scenarios::by_name(&name).map(|built| built.at).filter(|key| *key > 0 && at.is_none());
         self.key = key.map(|key| f64::from(key) * 1_000.0 - self.speed.span(BEFORE_MS));
@@ -151,12 +152,12 @@ impl Model {
         self.load(scenario, time.max(AHEAD), goal)
     }
 
-    pub(super) fn load(&mut self, scenario: String, until: Micros, goal: Goal) -> Vec<Effect> {
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: Goal) -> Vec<Effect> {
         self.goal = Some(goal);
         self.asked = until;
         self.awaited += 1;
         let choices = self.questions(&scenario);
-        vec![Effect::Ask(Request::Open { scenario, until: instant(until), choices })]
+        vec![Effect::Ask(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
     }
 
     pub(super) fn remember(&mut self, past: Past) {

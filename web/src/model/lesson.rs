@@ -10,8 +10,8 @@ use super::cursor::{Place, instant};
 use super::playing::{AHEAD, BEFORE_MS, Goal};
 use super::selection::Sheet;
 use super::{Effect, Model};
+use crate::document::Document;
 use crate::lessons::Page;
-use crate::link;
 use crate::scenarios::{self, Built};
 use crate::scene::motion::Micros;
 use crate::source::{Expectation, Request};
@@ -56,13 +56,13 @@ impl Lesson {
         &self.of.lesson[self.page]
     }
 
-    /// The run that the open page belongs to, as TOML.
-    fn run(&self) -> String {
-        link::bare(&format!("{}\n{}", self.of.toml, self.shown().with))
+    /// The run that the open page belongs to.
+    fn run(&self) -> Document {
+        Document::from(format!("{}\n{}", self.of.toml, self.shown().with).as_str()).bare()
     }
 
     /// Whether a scenario is that run, whatever it expects and however long it is to go on.
-    pub(super) fn is_of(&self, scenario: &str) -> bool {
+    pub(super) fn is_of(&self, scenario: &Document) -> bool {
         is_same(&self.run(), scenario)
     }
 
@@ -80,13 +80,13 @@ impl Lesson {
 }
 
 /// Whether two scenarios have the same run, whatever they expect and however long they are to go on.
-pub(super) fn is_same(one: &str, other: &str) -> bool {
-    link::bare(one) == link::bare(other)
+pub(super) fn is_same(one: &Document, other: &Document) -> bool {
+    one.bare() == other.bare()
 }
 
 /// The lesson in which a scenario is taught.
-pub(super) fn taught_in(scenario: &str) -> Option<&'static Built> {
-    scenarios::by_name(&link::name(scenario)).filter(|built| !built.lesson.is_empty())
+pub(super) fn taught_in(scenario: &Document) -> Option<&'static Built> {
+    scenarios::by_name(scenario.name()).filter(|built| !built.lesson.is_empty())
 }
 
 /// How many pages of a lesson were read; `progress` has `ID=PAGES` for each lesson that was begun.
@@ -116,7 +116,7 @@ impl Model {
 
     /// The lesson that a run belongs to, at a page that has this very run. Where the run was changed, as by another seed,
     /// the page stays.
-    pub(super) fn lesson_of(&self, whole: &str) -> Option<Lesson> {
+    pub(super) fn lesson_of(&self, whole: &Document) -> Option<Lesson> {
         let of = taught_in(whole)?;
         let pages = core::iter::once(read(&self.progress, of.id)).chain(0..).take(of.lesson.len() + 1);
         let mut pages = pages.filter(|page| *page < of.lesson.len()).map(|page| Lesson::new(of, page));
@@ -125,8 +125,8 @@ impl Model {
     }
 
     /// The choices of the question that is open, for a run of this scenario.
-    pub(super) fn questions(&self, scenario: &str) -> String {
-        let lesson = self.lesson.filter(|lesson| lesson.of.title == link::name(scenario));
+    pub(super) fn questions(&self, scenario: &Document) -> String {
+        let lesson = self.lesson.filter(|lesson| lesson.of.title == scenario.name());
         lesson.map(|lesson| lesson.expectations()).unwrap_or_default()
     }
 
@@ -168,7 +168,7 @@ impl Model {
             effects.push(Effect::KeepProgress(self.progress.clone()));
         }
         if page >= of.lesson.len() {
-            effects.extend(self.open(link::prolonged(scenarios::after(of).toml), None));
+            effects.extend(self.open(Document::from(scenarios::after(of).toml).prolonged(), None));
             return effects;
         }
         // What only turns a page leaves nothing to take back; what was done by hand does.

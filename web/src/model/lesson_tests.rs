@@ -5,6 +5,7 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use super::lesson::Outcome;
 use super::tests::Page;
 use super::*;
+use crate::document::Document;
 use crate::link;
 use crate::scenarios::{self, Built, LESSONS};
 
@@ -74,7 +75,7 @@ fn with_other_seeds_other_answers_are_right() {
     let mut page = open(&LESSONS[0]);
     let mut right = std::collections::BTreeSet::new();
     for seed in 1..=12 {
-        let scenario = link::reseeded(&page.model.scenario, Some(seed)).expect("it is a scenario");
+        let scenario = page.model.scenario.reseeded(Some(seed)).expect("it is a scenario");
         page.run(Action::Open { scenario, at: None });
         page.run(Action::Predict(0));
         watch(&mut page);
@@ -104,11 +105,11 @@ fn what_is_done_by_hand_changes_the_answer_and_again_brings_the_run_back() {
     watch(&mut page);
     let outcome = page.model.lesson().expect("it stays open").outcome;
     assert!(matches!(outcome, Outcome::Came(other) if other != first), "{outcome:?}");
-    assert!(page.model.scenario.contains("crash"));
+    assert!(page.model.scenario.text().contains("crash"));
     assert_eq!(predict(&mut page, 0, 0), Outcome::Came(first));
-    assert!(!page.model.scenario.contains("crash"));
+    assert!(!page.model.scenario.text().contains("crash"));
     page.run(Action::Undo);
-    assert!(page.model.scenario.contains("crash"), "what was done by hand can be had back");
+    assert!(page.model.scenario.text().contains("crash"), "what was done by hand can be had back");
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn a_link_holds_nothing_of_a_question_and_opens_at_the_page_whose_run_it_has() {
     page.run(Action::Turn(3));
     let opened =
         link::open(&link::make(&page.model, false).expect("there is a run")).expect("a link").expect("it is whole");
-    assert_eq!(opened.scenario, *page.model.scenario);
+    assert_eq!(opened.scenario, page.model.scenario);
     let mut other = Page::open();
     other.run(Action::Return { scenario: opened.scenario, place: opened.place.expect("it has one") });
     assert_eq!(other.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some((LESSONS[4].id, 3)));
@@ -209,7 +210,7 @@ fn where_nothing_is_to_come_any_more_time_passes_as_usual() {
 fn every_scenario_opens_at_its_key_moment_with_a_line_that_says_what_to_look_at() {
     for built in scenarios::all().filter(|built| built.at > 0) {
         let mut page = Page::open();
-        page.run(Action::Open { scenario: link::prolonged(built.toml), at: None });
+        page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
         let before = f64::from(built.at) * 1_000.0 - page.model.cursor.time;
         assert!(before > 0.0 && before <= page.model.speed.span(1_000.0), "{}: {before} µs", built.title);
         assert_eq!(page.model.look(), Some(built.tries[0]));

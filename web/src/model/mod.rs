@@ -7,10 +7,10 @@
 //! what is done to the run and taken back, `answers` what the source says,
 //! `reading` what the parts ask, `lesson` what the learner is asked.
 
-use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 
+use crate::document::Document;
 use crate::scene::lanes;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
@@ -51,12 +51,10 @@ pub struct Model {
     pub cursor: Cursor,
     /// What the source can do.
     pub offers: Offers,
-    /// The scenario as TOML, with what was done by hand as steps of it.
-    pub scenario: Shared<String>,
+    /// The scenario, with what was done by hand as steps of it.
+    pub scenario: Document,
     /// The file that the records come from, where they do not come from a source.
     pub file: Option<String>,
-    /// The state machine that it drives.
-    pub machine: MachineKind,
     /// The names of all that edges are asked to hold in it.
     pub subscribed: Shared<Vec<String>>,
     /// How the scenario's expectations stand.
@@ -135,8 +133,6 @@ pub struct Model {
     key: Option<Micros>,
     /// Whether time passes quickly.
     hurries: bool,
-    /// When the last thing happens that the scenario does by itself.
-    last_step: Micros,
     told: (u64, Option<Selection>),
     silent_ms: f64,
 }
@@ -225,8 +221,8 @@ pub enum Action {
     Redo,
     /// Another scenario; `at` is where the cursor goes, or else the scenario's key moment.
     Open {
-        /// As TOML.
-        scenario: String,
+        /// Which.
+        scenario: Document,
         /// Where the cursor goes.
         at: Option<Micros>,
     },
@@ -238,8 +234,8 @@ pub enum Action {
     SaveTrace,
     /// A scenario at the very moment that was left or shared.
     Return {
-        /// As TOML.
-        scenario: String,
+        /// Which.
+        scenario: Document,
         /// Where the cursor goes.
         place: Place,
     },
@@ -299,9 +295,8 @@ impl Model {
         Self {
             cursor: Cursor::default(),
             offers,
-            scenario: Shared::default(),
+            scenario: Document::default(),
             file: None,
-            machine: MachineKind::default(),
             subscribed: Shared::default(),
             expectations: Shared::default(),
             playing: live,
@@ -344,7 +339,6 @@ impl Model {
             finished: false,
             key: None,
             hurries: false,
-            last_step: 0.0,
             told: (0, None),
             silent_ms: 0.0,
         }
@@ -448,7 +442,7 @@ impl Model {
             Action::Open { scenario, at } => {
                 return self.open(scenario, at.map(|time| Place { time, position: None }));
             }
-            Action::RunAgain => return self.open(crate::link::prolonged(&self.scenario), Some(self.cursor.place())),
+            Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
             Action::Turn(page) => return self.lesson.map_or_else(Vec::new, |lesson| self.turn(lesson.of, page)),
             Action::Predict(choice) => self.predict(choice),
             Action::List(list) => self.list = list,

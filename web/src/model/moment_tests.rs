@@ -155,7 +155,7 @@ fn the_same_run_again_leaves_nothing_to_take_back() {
     page.run(Action::Open { scenario: scenarios::LESSONS[0].toml.into(), at: None });
     assert!(page.model.can_undo());
     page.run(Action::Undo);
-    assert!(page.model.scenario.contains("crash"), "what was done by hand is back");
+    assert!(page.model.scenario.text().contains("crash"), "what was done by hand is back");
 }
 
 #[test]

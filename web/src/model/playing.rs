@@ -78,7 +78,8 @@ impl Model {
         let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
         let next = self.cursor.next_line();
         // Behind the last step nothing may ever happen again: there is nothing to hurry to.
-        if next >= self.cursor.known && self.cursor.known > self.last_step && !self.awaits_answer() {
+        let last_step = self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
+        if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
             return None;
         }
         let end = next - before;

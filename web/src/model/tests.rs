@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Body, Record, Role};
@@ -12,7 +13,7 @@ use quorumscope_lab::view::Liveness;
 
 use super::playing::BEFORE_MS;
 use super::*;
-use crate::link;
+use crate::document::Document;
 use crate::scenarios;
 use crate::source::simulation::Engine;
 
@@ -171,7 +172,7 @@ fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
             for crash in [None, Some(430_000.0), Some(1_000_000.0)] {
                 let toml = built.toml.replace("until = \"600s\"", &format!("until = \"{AFTER_ALL_STEPS}\""));
                 let mut page = Page::open();
-                let scenario = link::reseeded(&toml, Some(seed)).expect("it is a scenario");
+                let scenario = Document::from(toml.as_str()).reseeded(Some(seed)).expect("it is a scenario");
                 page.run(Action::Open { scenario, at: crash });
                 let view = page.model.cursor.view.clone();
                 let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
@@ -274,7 +275,7 @@ pub(super) fn opened(id: &str, at: Micros) -> Page {
 #[test]
 fn a_command_of_another_machine_waits_until_a_client_sends_it() {
     let mut page = opened("workflow", 100_000.0);
-    assert_eq!(page.model.machine, MachineKind::Workflow);
+    assert_eq!(page.model.scenario.machine(), MachineKind::Workflow);
     let command = AnyCommand::read(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
     page.run(Action::Act(Command::Propose { to: None, operation: command.encode() }));
     assert_eq!(page.model.pending(), ["update case c1 v9 open"]);

@@ -5,11 +5,10 @@ use yew::prelude::*;
 use super::icons::{Icon, glyph};
 use super::part::part;
 use super::picker;
+use crate::document::Document;
 use crate::js;
-use crate::link;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Notice};
-use crate::shared::Shared;
 use crate::words::{self, bar as texts};
 
 /// What the bar needs.
@@ -18,7 +17,7 @@ pub struct Props {
     /// The name of the run.
     pub name: String,
     /// The scenario as TOML; empty for a live cluster.
-    pub scenario: Shared<String>,
+    pub scenario: Document,
     /// Whether the cluster is live.
     pub live: bool,
     /// Whether the live cluster is gone, and if so whether it never let the page in.
@@ -99,11 +98,11 @@ fn mark() -> Html {
 /// The seed, to be typed or drawn anew. It stands in the bar, and where that has no room, beside the scenario's text.
 pub(super) fn seed_field(
     name: &'static str,
-    scenario: &str,
+    scenario: &Document,
     reseed: &Callback<Option<u64>>,
     on: &Callback<Action>,
 ) -> Html {
-    let Some(seed) = link::seed(scenario) else { return Html::default() };
+    let Some(seed) = scenario.parsed().map(|scenario| scenario.seed) else { return Html::default() };
     let next = {
         let reseed = reseed.clone();
         Callback::from(move |_: MouseEvent| reseed.emit(None))
@@ -127,8 +126,8 @@ pub(super) fn seed_field(
 }
 
 /// A run with a rule switched off says so.
-fn rules_off(scenario: &str) -> Html {
-    let off = link::rules_off(scenario);
+fn rules_off(scenario: &Document) -> Html {
+    let off = scenario.rules_off();
     if off.is_empty() {
         return Html::default();
     }

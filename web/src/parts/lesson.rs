@@ -6,12 +6,11 @@ use super::bar as bar_part;
 use super::glossary::explained;
 use super::own::OwnRun;
 use super::steps::{steps, with_moments};
+use crate::document::Document;
 use crate::js;
-use crate::link;
 use crate::model::lesson::{Lesson, Outcome};
 use crate::model::{Action, Computing};
 use crate::scenarios::{self, LESSONS};
-use crate::shared::Shared;
 use crate::words::{self as all_words, bar, lesson as words, own};
 
 /// What the panel needs.
@@ -30,7 +29,7 @@ pub struct Props {
     /// The run that is not seen yet.
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
-    pub scenario: Shared<String>,
+    pub scenario: Document,
     /// Runs the scenario with another seed, or with the next one.
     pub reseed: Callback<Option<u64>>,
     /// Where actions go.
@@ -80,7 +79,7 @@ fn recorded(file: &str, props: &Props) -> Html {
 
 /// What the run that is seen says about itself.
 fn about(props: &Props) -> Html {
-    let off = link::rules_off(&props.scenario);
+    let off = props.scenario.rules_off();
     let off = html! { if !off.is_empty() { <p class="note">{ bar::RULE_OFF }<b>{ off }</b></p> } };
     let seed = match &props.file {
         Some(file) => recorded(file, props),
@@ -100,7 +99,7 @@ fn about(props: &Props) -> Html {
             <>
                 <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>{ seed }
                 // A link from before the scenario spoke for itself says nothing.
-                <p>{ with_moments(&Some(link::about(&props.scenario)).filter(|about| !about.is_empty()).unwrap_or_else(|| link::about(built.toml)), &props.on) }</p>
+                <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
                 { off }
                 { tries(built.tries, &props.on) }{ steps(&props.scenario, &props.on) }
             </>
@@ -108,7 +107,7 @@ fn about(props: &Props) -> Html {
         None => html! {
             <>
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>{ seed }
-                <p>{ explained(&link::about(&props.scenario)) }</p>
+                <p>{ explained(props.scenario.about()) }</p>
                 if props.file.is_none() { <p>{ if props.name == own::NAME { own::TEXT } else { words::OWN } }</p> }
                 { off }
                 { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.scenario, &props.on) }

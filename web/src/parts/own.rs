@@ -104,7 +104,7 @@ pub fn OwnRun(props: &Props) -> Html {
                 voters: number(VOTERS, voters),
                 spare: number(SPARE, spare),
             };
-            on.emit(Action::Open { scenario: choice.toml(), at: None });
+            on.emit(Action::Open { scenario: choice.toml().as_str().into(), at: None });
         })
     };
     let machines = MachineKind::ALL.map(|kind| kind.name().to_owned()).to_vec();

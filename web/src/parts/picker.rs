@@ -7,8 +7,8 @@
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
+use crate::document::Document;
 use crate::js;
-use crate::link;
 use crate::model::{Action, lesson};
 use crate::scenarios::{self, Built};
 use crate::words::bar as texts;
@@ -39,7 +39,7 @@ fn fitting(typed: &str) -> Vec<&'static Built> {
 }
 
 fn open(built: &Built) -> Action {
-    Action::Open { scenario: link::prolonged(built.toml), at: None }
+    Action::Open { scenario: Document::from(built.toml).prolonged(), at: None }
 }
 
 /// The field with the name of the run, and below it the list while it is open.

@@ -4,17 +4,18 @@
 //! its words: a click goes there.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Scenario, Step};
+use quorumscope_lab::scenario::Step;
 use yew::prelude::*;
 
+use crate::document::Document;
 use crate::model::Action;
 use crate::parts::glossary::explained;
 use crate::scene::motion::Micros;
 use crate::words::lesson as words;
 
 /// The steps of a scenario; nothing where it has none.
-pub fn steps(scenario: &str, on: &Callback<Action>) -> Html {
-    let steps = Scenario::from_toml(scenario).map(|scenario| scenario.steps).unwrap_or_default();
+pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
+    let steps = scenario.steps();
     if steps.is_empty() {
         return Html::default();
     }
@@ -87,6 +88,8 @@ fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
 
 #[cfg(test)]
 mod tests {
+    use quorumscope_lab::scenario::Scenario;
+
     use super::*;
     use crate::scenarios;
 

@@ -1,0 +1,121 @@
+//! How does the page hold a scenario?
+//!
+//! Parsed once, with its text beside it: the worker and trace files take the text, and everything else reads the value.
+
+use std::rc::Rc;
+
+use quorumscope_core::few;
+use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
+
+use crate::model::speed::Speed;
+
+/// The end of a run that leaves time to go on by hand.
+const LONG: Time = Time(600_000_000);
+
+/// A scenario with its canonical text. A live cluster has an empty one. A text that cannot be read stays as it is.
+#[derive(Clone, Debug, Default)]
+pub struct Document {
+    text: Rc<str>,
+    parsed: Option<Rc<Scenario>>,
+}
+
+impl PartialEq for Document {
+    fn eq(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.text, &other.text) || self.text == other.text
+    }
+}
+
+impl From<Scenario> for Document {
+    fn from(scenario: Scenario) -> Self {
+        Self { text: scenario.to_toml().into(), parsed: Some(Rc::new(scenario)) }
+    }
+}
+
+impl From<&str> for Document {
+    fn from(text: &str) -> Self {
+        Scenario::from_toml(text).map_or_else(|_| Self { text: text.into(), parsed: None }, Self::from)
+    }
+}
+
+impl Document {
+    /// The TOML.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether there is no scenario.
+    pub fn is_empty(&self) -> bool {
+        self.text.is_empty()
+    }
+
+    /// The scenario, if the text is one.
+    pub fn parsed(&self) -> Option<&Scenario> {
+        self.parsed.as_deref()
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.parsed().map_or("", |scenario| &scenario.name)
+    }
+
+    /// Its description.
+    pub fn about(&self) -> &str {
+        self.parsed().map_or("", |scenario| &scenario.about)
+    }
+
+    /// Its steps.
+    pub fn steps(&self) -> &[Step] {
+        self.parsed().map_or(&[], |scenario| &scenario.steps)
+    }
+
+    /// The state machine that its log drives.
+    pub fn machine(&self) -> MachineKind {
+        self.parsed().map(|scenario| scenario.machine.kind).unwrap_or_default()
+    }
+
+    /// The speed at which a viewer can follow an election or a request.
+    pub fn speed(&self) -> Speed {
+        let Some(Scenario { network, .. }) = self.parsed() else { return Speed::NORMAL };
+        let latencies = network.between.iter().map(|pair| pair.latency).chain([network.latency]);
+        let slowest = latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2;
+        Speed::suiting(slowest as f64)
+    }
+
+    /// The names that edges subscribe to, each once.
+    pub fn subscribed(&self) -> Vec<String> {
+        let keys = self.steps().iter().filter_map(|step| match &step.command {
+            Some(StepCommand::Subscribe { keys, .. }) => Some(keys),
+            Some(_) | None => None,
+        });
+        few::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
+    }
+
+    /// The names of the rules that are off.
+    pub fn rules_off(&self) -> String {
+        let off = self.parsed().map_or(&[][..], |scenario| &scenario.rules_off);
+        off.iter().map(|rule| rule.name()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The same with time to go on by hand after its last step.
+    pub fn prolonged(&self) -> Self {
+        self.edited(&|scenario| scenario.until = scenario.until.max(LONG)).unwrap_or_else(|| self.clone())
+    }
+
+    /// Prolonged and without its expectations, which would answer the questions of a lesson.
+    pub fn bare(&self) -> Self {
+        self.prolonged().edited(&|scenario| scenario.expect.clear()).unwrap_or_else(|| self.clone())
+    }
+
+    /// The same with this seed, or the next.
+    pub fn reseeded(&self, seed: Option<u64>) -> Option<Self> {
+        self.edited(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))
+    }
+
+    fn edited(&self, edit: &dyn Fn(&mut Scenario)) -> Option<Self> {
+        let mut scenario = self.parsed()?.clone();
+        edit(&mut scenario);
+        Some(scenario.into())
+    }
+}
