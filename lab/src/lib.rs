@@ -1,4 +1,32 @@
 //! The deterministic laboratory around the protocols.
+//!
+//! A [`Scenario`](scenario::Scenario) describes a cluster, its faults and what must hold. A [`Run`](scenario::Run) executes it
+//! in virtual time. The same scenario always gives the same run.
+//!
+//! ```
+//! use quorumscope_lab::scenario::{Run, Scenario};
+//!
+//! let scenario = Scenario::from_toml(
+//!     r#"
+//!     protocol = "raft"
+//!     nodes = 3
+//!     until = "3s"
+//!
+//!     [[step]]
+//!     when = "a node leads"
+//!     bind = { old = "leader" }
+//!     crash = "old"
+//!
+//!     [[expect]]
+//!     at = "3s"
+//!     not_leader = "old"
+//!     "#,
+//! )?;
+//! let mut run = Run::new(&scenario)?;
+//! run.run_to_end();
+//! assert!(run.succeeded(), "the other two nodes elect a new leader");
+//! # Ok::<(), quorumscope_lab::scenario::ScenarioError>(())
+//! ```
 
 pub mod adversary;
 pub mod check;

@@ -204,7 +204,7 @@ fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Ve
         .collect()
 }
 
-/// Every node stands in one group; who is not named at all stands alone with the others like it.
+/// Every node is in one group; the unnamed nodes form one more.
 fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -> Result<Vec<Vec<NodeId>>, String> {
     let named = named(simulation, bindings, &groups.iter().collect::<Vec<_>>());
     let groups =
@@ -212,7 +212,7 @@ fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -
     let mut all: Vec<NodeId> = groups.iter().flatten().copied().collect();
     few::sort(&mut all, |a, b| a < b);
     match all.windows(2).find(|pair| pair[0] == pair[1]) {
-        Some(pair) => Err(format!("{} stands in two groups of the partition", pair[0])),
+        Some(pair) => Err(format!("{} is in two groups of the partition", pair[0])),
         None => Ok(groups),
     }
 }

@@ -4,27 +4,26 @@
 //! newest epoch that an honest node has begun, as the clients' directory says; in
 //! Raft voters (while joint, of both halves), learners and observers of the
 //! configuration that acts at the leader, or without one at the node whose log is
-//! the most up to date. Whoever stands by, is retired or was removed need not have
-//! come along, and whoever says nothing in the cluster makes nothing agree.
+//! the most up to date. Spare, retired and removed nodes do not count.
 
 use quorumscope_core::few;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::document::Selector;
-use super::facts::{Scene, Why, with_disk};
+use super::facts::{Scene, Unmet, with_disk};
 use super::select;
 use crate::sim::NodeFace;
 use crate::text;
 
 impl Scene<'_> {
     /// Those who are counted.
-    fn counted_on(&self) -> Result<Vec<(NodeId, NodeFace<'_>)>, Why> {
+    fn counted_on(&self) -> Result<Vec<(NodeId, NodeFace<'_>)>, Unmet> {
         let counts = self.members_now();
         let honest = select::live(self.simulation).filter(|(node, face)| !face.lies && counts.contains(node));
         let counted: Vec<_> = honest.collect();
         if counted.is_empty() {
-            return Err(Why::Contradiction("no honest member is up".to_owned()));
+            return Err(Unmet::Contradiction("no honest member is up".to_owned()));
         }
         Ok(counted)
     }
@@ -42,7 +41,7 @@ impl Scene<'_> {
         members.as_ref().map(whole).unwrap_or_default()
     }
 
-    pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Why> {
+    pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Unmet> {
         let culprits = few::distinct(self.nodes(culprits)?);
         for (node, face) in self.counted_on()? {
             let found = few::distinct(face.machine.convicted().iter().map(|conviction| conviction.culprit));
@@ -54,14 +53,16 @@ impl Scene<'_> {
         Ok(())
     }
 
-    pub(super) fn agree(&self, targets: &[Selector]) -> Result<(), Why> {
+    pub(super) fn agree(&self, targets: &[Selector]) -> Result<(), Unmet> {
         let faces: Vec<_> = match targets {
             [] => self.counted_on()?,
             _ => {
                 self.nodes(targets)?.into_iter().filter_map(|node| Some((node, self.simulation.node(node)?))).collect()
             }
         };
-        let Some((first, reference)) = faces.first() else { return Err("nobody is left to agree".to_owned().into()) };
+        let Some((first, reference)) = faces.first() else {
+            return Err("no node is left to compare".to_owned().into());
+        };
         for (node, face) in faces.iter().skip(1) {
             let (Some(one), Some(other)) = (reference.log, face.log) else {
                 let down = if reference.log.is_none() { first } else { node };
@@ -83,7 +84,7 @@ impl Scene<'_> {
         Ok(())
     }
 
-    pub(super) fn applied_equal(&self) -> Result<(), Why> {
+    pub(super) fn applied_equal(&self) -> Result<(), Unmet> {
         let mut reference = None;
         for (node, face) in self.counted_on()? {
             let own = (face.applied, face.machine.digest());

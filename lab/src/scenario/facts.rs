@@ -41,25 +41,25 @@ pub(super) struct Scene<'a> {
 }
 
 /// Why a fact does not hold.
-pub(super) enum Why {
+pub(super) enum Unmet {
     /// Something contradicts it.
     Contradiction(String),
-    /// It speaks of nobody.
-    Nobody(String),
-    /// Nobody can tell: the search for an order of the clients' operations ran out of its budget.
+    /// One of its selectors matches no node.
+    NoMatch(String),
+    /// The search for an order of the clients' operations ran out of its budget.
     Undecided,
 }
 
-impl From<String> for Why {
+impl From<String> for Unmet {
     fn from(detail: String) -> Self {
         Self::Contradiction(detail)
     }
 }
 
-impl Why {
+impl Unmet {
     pub(super) fn text(self) -> String {
         match self {
-            Self::Contradiction(text) | Self::Nobody(text) => text,
+            Self::Contradiction(text) | Self::NoMatch(text) => text,
             Self::Undecided => UNDECIDED.into(),
         }
     }
@@ -67,13 +67,13 @@ impl Why {
     /// Whether an expectation held that ends with this.
     pub(super) fn held(&self) -> Option<bool> {
         match self {
-            Self::Contradiction(_) | Self::Nobody(_) => Some(false),
+            Self::Contradiction(_) | Self::NoMatch(_) => Some(false),
             Self::Undecided => None,
         }
     }
 }
 impl Scene<'_> {
-    pub(super) fn fact(&self, fact: &Fact) -> Result<(), Why> {
+    pub(super) fn fact(&self, fact: &Fact) -> Result<(), Unmet> {
         match fact {
             Fact::Leaders(count) => self.leaders(*count),
             Fact::Leader(wanted) => {
@@ -130,7 +130,13 @@ impl Scene<'_> {
         }
     }
 
-    fn members(&self, at: &[Selector], voters: &[Selector], others: [&[Selector]; 2], joint: bool) -> Result<(), Why> {
+    fn members(
+        &self,
+        at: &[Selector],
+        voters: &[Selector],
+        others: [&[Selector]; 2],
+        joint: bool,
+    ) -> Result<(), Unmet> {
         let leader = [Selector::Leader];
         let voters = self.nodes(voters)?;
         let named = |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.nodes(list) };
@@ -145,12 +151,12 @@ impl Scene<'_> {
         })
     }
 
-    pub(super) fn nodes(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Why> {
-        select::nodes(self.simulation, self.bindings, selectors, &[]).map_err(Why::Nobody)
+    pub(super) fn nodes(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
+        select::nodes(self.simulation, self.bindings, selectors, &[]).map_err(Unmet::NoMatch)
     }
 
     /// The nodes named, or all live ones where none is, but for liars.
-    fn meant(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Why> {
+    fn meant(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
         if selectors.is_empty() {
             let honest = select::live(self.simulation).filter(|(_, face)| !face.lies);
             return Ok(honest.map(|(node, _)| node).collect());
@@ -162,7 +168,7 @@ impl Scene<'_> {
         &self,
         selectors: &[Selector],
         check: impl Fn(NodeId, &NodeFace<'_>) -> Result<(), String>,
-    ) -> Result<(), Why> {
+    ) -> Result<(), Unmet> {
         for node in self.meant(selectors)? {
             if let Some(face) = self.simulation.node(node) {
                 check(node, &face).map_err(|detail| with_disk(detail, node, &face))?;
@@ -171,7 +177,7 @@ impl Scene<'_> {
         Ok(())
     }
 
-    fn leaders(&self, count: u32) -> Result<(), Why> {
+    fn leaders(&self, count: u32) -> Result<(), Unmet> {
         let found = select::leaders(self.simulation);
         if found.len() as u64 == u64::from(count) {
             return Ok(());
@@ -182,7 +188,7 @@ impl Scene<'_> {
         Err(format!("{names} {leads} the highest term").into())
     }
 
-    fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Why> {
+    fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
         self.each(targets, |node, face| {
             let found = face.snapshot;
             match (is.fits(found.0), found) {
@@ -193,7 +199,7 @@ impl Scene<'_> {
         })
     }
 
-    fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Why> {
+    fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Unmet> {
         let wanted = candidate.map(|candidate| self.nodes(core::slice::from_ref(candidate))).transpose()?;
         self.each(targets, |node, face| match face.status.voted_for {
             found if found.as_slice() == wanted.as_deref().unwrap_or_default() => Ok(()),
@@ -201,7 +207,7 @@ impl Scene<'_> {
         })
     }
 
-    fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Why> {
+    fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
         let fits = |term: Term| is.fits(term.0);
         if targets.is_empty() {
             let highest = select::live(self.simulation).map(|(_, face)| face.status.term).max().unwrap_or_default();
@@ -212,7 +218,7 @@ impl Scene<'_> {
         })
     }
 
-    fn committed(&self, commit: &Commit, wanted: bool) -> Result<(), Why> {
+    fn committed(&self, commit: &Commit, wanted: bool) -> Result<(), Unmet> {
         let decided = self.simulation.decided();
         let found = match commit {
             Commit::Index(index) => decided.contains_key(index).then_some(*index),
@@ -246,12 +252,12 @@ impl Scene<'_> {
     }
 
     /// What breaks a property, or any.
-    fn broken(&self, property: Option<&str>) -> Result<Option<String>, Why> {
+    fn broken(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
                 Verdict::NotLinearizable(detail) => Ok(Some(detail)),
                 Verdict::Linearizable => Ok(None),
-                Verdict::Undecided => Err(Why::Undecided),
+                Verdict::Undecided => Err(Unmet::Undecided),
             };
         }
         if let Some(name) = property.filter(|name| [LIVENESS, SOMEBODY_ASKS].contains(name)) {
@@ -266,7 +272,7 @@ impl Scene<'_> {
         }))
     }
 
-    fn all_answered(&self) -> Result<(), Why> {
+    fn all_answered(&self) -> Result<(), Unmet> {
         let open = self.simulation.history().answered_since(Time(0)).find(|(_, answered)| answered.is_none());
         match open {
             None => Ok(()),
@@ -275,17 +281,17 @@ impl Scene<'_> {
     }
 
     /// The last operation of this text.
-    fn asked(&self, operation: &str) -> Result<&OperationView, Why> {
+    fn asked(&self, operation: &str) -> Result<&OperationView, Unmet> {
         let asked = self.simulation.operations().filter(|asked| asked.operation == operation);
-        asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("nobody asked \"{operation}\"").into())
+        asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("no client asked \"{operation}\"").into())
     }
 
-    fn counted(&self, what: &str, is: Bound) -> Result<(), Why> {
+    fn counted(&self, what: &str, is: Bound) -> Result<(), Unmet> {
         let count = self.simulation.coverage().iter().find(|(name, _)| *name == what).map_or(0, |(_, count)| count);
         if is.fits(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
     }
 
-    fn early(&self, operation: &str, is: Fate) -> Result<(), Why> {
+    fn early(&self, operation: &str, is: Fate) -> Result<(), Unmet> {
         match self.asked(operation)?.early {
             Some(fate) if fate == is => Ok(()),
             Some(fate) => Err(format!("it was answered early, and is {}", fate_name(fate)).into()),
@@ -293,7 +299,7 @@ impl Scene<'_> {
         }
     }
 
-    fn told(&self, operation: &str, is: &Told) -> Result<(), Why> {
+    fn told(&self, operation: &str, is: &Told) -> Result<(), Unmet> {
         let asked = self.asked(operation)?;
         match (&asked.told, is) {
             (None, Told::Nothing)
@@ -316,7 +322,7 @@ impl Scene<'_> {
         }
     }
 
-    fn live(&self) -> Result<(), Why> {
+    fn live(&self) -> Result<(), Unmet> {
         if self.progress().is_none() {
             let (now, deadline) = (self.simulation.now(), self.calm.deadline());
             return Err(format!(

@@ -2,13 +2,13 @@
 //!
 //! An expectation for an instant is judged once all that happens in it has
 //! happened; one *by* a time as soon as it holds; one *always* after every event,
-//! and a word in it that names nobody yet says nothing. Whether a fact holds at
+//! and a word in it that matches no node yet says nothing. Whether a fact holds at
 //! this moment is found in `facts`.
 
 use quorumscope_core::types::Time;
 
 use super::document::{Expect, Fact, Scenario, Step, When};
-use super::facts::{Scene, Why};
+use super::facts::{Scene, Unmet};
 use super::sentence;
 use super::units::print_instant;
 
@@ -44,7 +44,7 @@ pub(super) struct Judge {
 }
 
 impl Judge {
-    /// Nothing is judged yet. What steps expect stands behind all else.
+    /// Nothing is judged yet. The expectations of steps come last.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let open =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
@@ -109,7 +109,7 @@ impl Judge {
                     settle(result, now, Some(true), format!("since {at}"));
                     self.watched = self.watched.saturating_sub(1);
                 }
-                (When::Always, Err(Why::Contradiction(detail))) => {
+                (When::Always, Err(Unmet::Contradiction(detail))) => {
                     settle(result, now, Some(false), format!("at {at}: {detail}"));
                     self.watched = self.watched.saturating_sub(1);
                 }
@@ -124,7 +124,7 @@ impl Judge {
         let end = print_instant(now);
         for (expect, result) in expect.iter().zip(&mut self.results).filter(|(_, result)| result.settled.is_none()) {
             match (expect.when, holds(expect, scene)) {
-                (When::Always, Ok(()) | Err(Why::Nobody(_))) => settle(result, now, Some(true), String::new()),
+                (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
                 (When::By(until), Ok(())) if now <= until => settle(result, now, Some(true), format!("since {end}")),
                 (When::At(_), _) => settle(result, now, Some(false), format!("the run ends at {end}, before it")),
                 (When::By(_), Ok(())) => settle(result, now, Some(false), format!("it came true too late, by {end}")),
@@ -166,16 +166,16 @@ fn is_watched(expect: &Expect) -> bool {
     }
 }
 
-/// All facts have to hold: one that does not says more than one of which nobody can tell.
-fn holds(expect: &Expect, scene: &Scene<'_>) -> Result<(), Why> {
+/// All facts have to hold: a contradicted fact outweighs an undecided one.
+fn holds(expect: &Expect, scene: &Scene<'_>) -> Result<(), Unmet> {
     all_hold(&expect.facts, scene)
 }
 
-fn all_hold(facts: &[Fact], scene: &Scene<'_>) -> Result<(), Why> {
+fn all_hold(facts: &[Fact], scene: &Scene<'_>) -> Result<(), Unmet> {
     let mut undecided = Ok(());
     for fact in facts {
         match scene.fact(fact) {
-            Err(why @ Why::Undecided) => undecided = Err(why),
+            Err(why @ Unmet::Undecided) => undecided = Err(why),
             done => done?,
         }
     }

@@ -14,7 +14,6 @@ mod draw;
 mod error;
 mod facts;
 mod file;
-mod has;
 mod judge;
 #[cfg(test)]
 mod machine_tests;
@@ -36,6 +35,7 @@ pub(crate) mod sweep;
 #[cfg(test)]
 mod tests;
 mod units;
+mod vocabulary;
 #[cfg(test)]
 mod wait_tests;
 
@@ -44,17 +44,17 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 pub use document::{
-    Bound, Change, Commit, Comparison, Cue, Expect, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES, Pattern, ProtocolName,
-    Scenario, Selector, Selectors, Step, StepCommand, Targets, Told, Wait, When, Which,
+    Bound, Change, Commit, Comparison, Expect, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES, Pattern, ProtocolName,
+    Scenario, Selector, Selectors, Step, StepCommand, Targets, Told, Trigger, Wait, When, Which,
 };
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::MAX_DOCUMENT_BYTES;
-pub use has::{properties_of, property, protocol, rule};
 pub use judge::ExpectationResult;
 pub use properties::slug;
 pub use run::{Run, RunError};
 pub use units::read_span;
+pub use vocabulary::{properties_of, property, protocol, rule};
 
 use crate::keys::Scheme;
 use crate::protocols::Settings;

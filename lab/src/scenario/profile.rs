@@ -181,7 +181,7 @@ pub struct Plan {
     /// Rounds in which a node that is no member joins as an edge, each time with other ranges; it stays after the
     /// last one.
     pub edges: u32,
-    /// Whether every second node stands in another zone and some zones are preferred for the leader, in about half
+    /// Whether every second node is in another zone and some zones are preferred for the leader, in about half
     /// of the seeds.
     pub zones: bool,
     /// How long such a round takes.

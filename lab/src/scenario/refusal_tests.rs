@@ -66,8 +66,8 @@ fn an_expectation_in_words_of_another_protocol_is_refused_with_what_there_is() {
             "counted = { what = \"lies: hide-prepared\", is = 0 }",
             "line 6: what: hotstuff has no counter \"lies: hide-prepared\"; it has: ",
         ),
-        ("raft", "convicted = \"nobody\"", "line 6: convicted: raft convicts nobody: its nodes believe each other"),
-        ("pbft", "convicted = []", "line 6: convicted: where nobody is convicted, write convicted = \"nobody\""),
+        ("raft", "convicted = \"nobody\"", "line 6: convicted: raft has no convictions: it tolerates only crashes"),
+        ("pbft", "convicted = []", "line 6: convicted: to expect no conviction, write convicted = \"nobody\""),
     ];
     for (protocol, fact, start) in starts {
         let message = expecting(protocol, fact);
@@ -166,7 +166,7 @@ fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
             "node = \"leader\"\nas = [\"withhold\"]\nagainst = \"leader\"",
             "line 9: leader lies itself: \"against\" names others",
         ),
-        ("node = \"n1\"\nas = []", "line 8: as: a liar needs a trick at least, as [\"twins\"]"),
+        ("node = \"n1\"\nas = []", "line 8: as: a liar needs at least one trick, as [\"twins\"]"),
         ("node = \"n1\"\nas = [\"twinz\"]", "line 8: as: unknown trick \"twinz\"; did you mean \"twins\"?"),
     ];
     for (keys, message) in cases {
@@ -178,7 +178,7 @@ fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
         "{foreign}"
     );
     let raft = lying("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
-    assert!(raft.ends_with(": raft has no liars: its nodes believe each other"), "{raft}");
+    assert!(raft.ends_with(": raft has no liars: it tolerates only crashes"), "{raft}");
 }
 
 /// A node without a vote says nothing that counts. Where voters change by epochs it may get one.

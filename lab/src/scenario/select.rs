@@ -1,7 +1,7 @@
 //! Whom does a selector mean at this moment?
 //!
 //! Words are resolved when a step runs, against the world as it is then. A word
-//! that names nobody is an error of the run that says so.
+//! that matches no node is an error of the run that says so.
 
 use litemap::LiteMap;
 use quorumscope_core::few;
@@ -60,7 +60,7 @@ pub(super) fn resolve(
     for selector in selectors {
         let found = one(simulation, bindings, selector, named);
         if found.is_empty() {
-            return Err(format!("\"{selector}\" names nobody: {}", reason(selector)));
+            return Err(format!("\"{selector}\" matches no node: {}", reason(selector)));
         }
         all.extend(found);
     }

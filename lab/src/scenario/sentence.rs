@@ -6,7 +6,7 @@
 use quorumscope_core::record::{Fate, Role};
 use quorumscope_core::types::Span;
 
-use super::document::{Bound, Commit, Comparison, Cue, Expect, Fact, Pattern, Selector, Step, Told, Wait, When};
+use super::document::{Bound, Commit, Comparison, Expect, Fact, Pattern, Selector, Step, Told, Trigger, Wait, When};
 use super::units::print_span;
 use crate::text;
 
@@ -50,7 +50,7 @@ fn fact(fact: &Fact) -> String {
         Fact::Leaders(1) => "one node leads".into(),
         Fact::Leaders(count) => format!("{count} nodes lead"),
         Fact::Leader(node) => format!("{} leads", one(node)),
-        Fact::NotLeader(node) => format!("somebody leads, and not {}", one(node)),
+        Fact::NotLeader(node) => format!("a node other than {} leads", one(node)),
         Fact::Role { node: nodes, is: role } => format!("{}: {}", all_of(nodes, "all nodes"), role_name(*role)),
         Fact::Term(Comparison { node, is }) => {
             let whose = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
@@ -86,7 +86,7 @@ fn fact(fact: &Fact) -> String {
         Fact::Violation(Some(name)) => format!("{} breaks", property(name)),
         Fact::Linearizable => "what clients saw fits one order of all operations".into(),
         Fact::AllAnswered => "every request has an answer that its client believes".into(),
-        Fact::Live => "once all is calm, somebody leads and something is committed in time".into(),
+        Fact::Live => "after the faults end, a leader commits within the bound".into(),
         Fact::Snapshot(Comparison { node, is }) => {
             format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound(is))
         }
@@ -95,7 +95,7 @@ fn fact(fact: &Fact) -> String {
             Told::Nothing => format!("{operation} has no answer"),
             Told::Text(text) => format!("{operation} was answered: {}", text::answered(text)),
             Told::Failed => format!("{operation} has failed for certain"),
-            Told::Unknown => format!("nobody can tell whether {operation} happened"),
+            Told::Unknown => format!("the outcome of {operation} is unknown"),
             Told::Early => format!("{operation} was answered early"),
         },
         Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
@@ -136,7 +136,7 @@ fn one(selector: &Selector) -> String {
         Selector::Followers => "the followers".into(),
         Selector::AnyFollower => "a follower".into(),
         Selector::Foremost => "the leader, or who is furthest".into(),
-        Selector::Down => "whoever is down".into(),
+        Selector::Down => "the nodes that are down".into(),
         Selector::All => "all nodes".into(),
         Selector::Rest => "all others".into(),
         Selector::Bound(name) => name.clone(),
@@ -150,16 +150,16 @@ pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
 
 /// What a step waits for, as part of a sentence.
 pub(super) fn wait_text(wait: &Wait) -> String {
-    let cue = match &wait.cue {
-        Some(Cue::Facts(awaited)) => {
+    let trigger = match &wait.trigger {
+        Some(Trigger::Facts(awaited)) => {
             format!("{} {}", if wait.delay > Span(0) { "after" } else { "when" }, facts(awaited))
         }
-        Some(Cue::Message { arrives, pattern }) => {
+        Some(Trigger::Message { arrives, pattern }) => {
             format!("after {} {}", message_text(pattern), if *arrives { "arrived" } else { "was sent" })
         }
         None => "after the step before".into(),
     };
-    if wait.delay > Span(0) { format!("{} {cue}", time_text(wait.delay)) } else { cue }
+    if wait.delay > Span(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
 }
 
 /// A message by what a pattern says of it.

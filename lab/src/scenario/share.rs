@@ -44,7 +44,7 @@ pub struct Link {
     pub cursor: Time,
     /// How many records are over at the cursor, where several stand at that time.
     pub position: Option<u64>,
-    /// What who shares the run says to who opens it: plain text, at most [`MAX_NOTE`] characters.
+    /// A note to the reader of the link: plain text, at most [`MAX_NOTE`] characters.
     pub note: String,
     /// How the page was laid out, in the page's own words.
     pub layout: String,

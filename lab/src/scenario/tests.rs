@@ -293,7 +293,7 @@ fn settings_stand_on_a_profile_and_each_key_overrides_it() {
 #[test]
 fn a_name_is_bound_for_later_steps_only() {
     let text = with("[[step]]\nat = \"1s\"\ncrash = \"old\"\n[[step]]\nat = \"2s\"\nbind = { old = \"leader\" }");
-    assert_eq!(refusal(&text), "line 5: crash: \"old\" means nobody yet: it is bound later in the run");
+    assert_eq!(refusal(&text), "line 5: crash: \"old\" is not bound yet: a later step binds it");
 }
 
 #[test]
@@ -374,7 +374,7 @@ fn a_selector_that_names_nobody_ends_the_run_and_says_so() {
     let run = run("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     assert_eq!(
         run.error().map(ToString::to_string).unwrap_or_default(),
-        "step 1 (at 1us: crash = \"leader\"): \"leader\" names nobody: no live node leads at that moment"
+        "step 1 (at 1us: crash = \"leader\"): \"leader\" matches no node: no live node leads at that moment"
     );
     assert!(run.finished() && !run.succeeded());
 }

@@ -30,7 +30,7 @@ pub struct Setup {
     pub rules: Switches,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
-    /// Which node stands in which zone, sorted.
+    /// Which node is in which zone, sorted.
     pub zones: Vec<(NodeId, u32)>,
     /// The nodes.
     pub nodes: Vec<NodeId>,
@@ -50,7 +50,7 @@ pub struct Setup {
     pub committed: LogIndex,
 }
 
-/// What one node has of its own: settings, disk, clock, and in Raft what stands on its disk when the run begins.
+/// What one node has of its own: settings, disk, clock, and in Raft its initial state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSetup {
     /// Which node.
@@ -148,7 +148,7 @@ impl Workload {
 /// A setup that cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
-    /// Nobody would do anything.
+    /// The run has no nodes.
     #[error("a run needs at least one node")]
     NoNodes,
     /// Zero stands for the world.
@@ -178,7 +178,7 @@ pub enum SetupError {
     },
     /// The client could not wait.
     #[error("timeout and pause of {0} must be above zero")]
-    Impatient(ClientId),
+    ZeroTimeout(ClientId),
     /// The settings do not make a lease safe.
     #[error("{0} reads by lease, and a lease needs {1}")]
     Lease(ClientId, &'static str),
@@ -205,7 +205,7 @@ impl SetupError {
     /// The client that it is about.
     pub(crate) fn client(&self) -> Option<ClientId> {
         match self {
-            Self::Impatient(client)
+            Self::ZeroTimeout(client)
             | Self::Lease(client, _)
             | Self::UnsupportedReads(client, _)
             | Self::ReadsBesideLog(client, _) => Some(*client),
@@ -252,7 +252,7 @@ impl Setup {
         }
         for client in &self.clients {
             if client.timeout == Span(0) || client.pause == Span(0) {
-                return Err(SetupError::Impatient(client.id));
+                return Err(SetupError::ZeroTimeout(client.id));
             }
             if let Some(workload) = client.workload {
                 check_range("think time", workload.think)?;

@@ -40,7 +40,7 @@ pub(super) fn plan(rule: Rule) -> Plan {
         // Two candidates must ask at the same moment.
         Rule::OneVotePerTerm => Plan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() },
         // A vote is lost only while the disk is slow, and counts twice only if the node is back at once and
-        // somebody else asks in the same term: clocks that jump start elections all the time.
+        // another candidate asks in the same term: clocks that jump start elections all the time.
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => Plan {
             settings: with(close_timeouts()),
             disk: SLOW_DISK,

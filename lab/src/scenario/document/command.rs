@@ -104,7 +104,7 @@ pub struct Pattern {
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
     let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
     match command {
-        StepCommand::Byzantine { .. } if !protocol.signs() => Some("liars: its nodes believe each other"),
+        StepCommand::Byzantine { .. } if !protocol.signs() => Some("liars: it tolerates only crashes"),
         StepCommand::Reconfigure { change: Change { add, observe, demote, .. }, .. } => {
             let learners =
                 needs(Feature::Learners, "learners and observers: its voters change at once (promote, remove)");

@@ -39,7 +39,7 @@ pub enum Fact {
     Leaders(u32),
     /// This node leads.
     Leader(Selector),
-    /// Somebody leads, and it is not this node.
+    /// Another node leads.
     NotLeader(Selector),
     /// These nodes have this role.
     Role {
@@ -146,7 +146,7 @@ pub enum Told {
     Text(String),
     /// That it has not happened and will not.
     Failed,
-    /// That nobody can tell: it may have happened, or may yet.
+    /// That the outcome is unknown: it may have happened, or may yet.
     Unknown,
     /// That one node has it, and nothing since.
     Early,

@@ -41,7 +41,7 @@ pub struct Scenario {
     pub nodes: Vec<NodeId>,
     /// Those of them that vote at first, sorted; the others belong to nothing until they are added.
     pub voters: Vec<NodeId>,
-    /// Which nodes stand near each other; each stands in one zone at most.
+    /// The zones; a node is in at most one.
     pub zones: Vec<Vec<NodeId>>,
     /// Decides every draw of the run.
     pub seed: u64,
@@ -57,7 +57,7 @@ pub struct Scenario {
     pub settings: Settings,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
-    /// What single nodes have of their own, sorted: settings, disk, clock, and in Raft what stands on their disks.
+    /// What single nodes have of their own, sorted: settings, disk, clock, and in Raft their initial state.
     pub own: Vec<NodeSetup>,
     /// Up to this index, the logs that the run begins with are committed.
     pub committed: LogIndex,
@@ -93,16 +93,16 @@ pub struct Step {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wait {
     /// What has to happen; `None` where only time has to pass.
-    pub cue: Option<Cue>,
+    pub trigger: Option<Trigger>,
     /// How long it may take; what has not happened by then is an error of the run.
     pub within: Option<Span>,
-    /// How long after the cue the step takes place.
+    /// How long after the trigger the step takes place.
     pub delay: Span,
 }
 
 /// Something that happens in a run.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Cue {
+pub enum Trigger {
     /// All of this holds; it may hold already.
     Facts(Vec<Fact>),
     /// A message that fits is sent, or arrives.
@@ -129,7 +129,7 @@ pub enum Selector {
     Followers,
     /// The first of the live followers.
     AnyFollower,
-    /// The live leader, else the live node of the highest term: names somebody wherever a node lives.
+    /// The live leader, else the live node of the highest term: it matches as long as any node runs.
     Foremost,
     /// Nodes that are down.
     Down,

@@ -20,7 +20,7 @@ pub(crate) struct Kind {
     pub(crate) zones: bool,
     /// Leases, and then no clock that jumps.
     pub(super) leases: bool,
-    /// Somebody loses its disk, and another node takes its place.
+    /// A node loses its disk, and another node takes its place.
     pub(super) loses_disk: bool,
     /// A disk that hangs for ever once all else is calm.
     pub(super) hangs: bool,

@@ -58,7 +58,7 @@ pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, li
 }
 
 impl Draw<'_> {
-    /// Whoever lost its disk first is taken out, and a node that was never a member takes its place (thesis §4.4).
+    /// The first node that lost its disk is removed, and a node that was never a member takes its place (thesis §4.4).
     /// All of it is asked again, as the first time may come amid a fault.
     pub(super) fn replacement(&mut self, spare: NodeId) {
         let lost = vec![Selector::Bound(crashed(0))];

@@ -94,7 +94,7 @@ pub fn generate(
     let mut draw = Draw {
         rng: Rng::new(seed, CONCERN),
         nodes: nodes_drawn,
-        // By then somebody leads.
+        // By then a leader exists.
         from: Time(scenario.until.0.min(shortest.0) / 30),
         calm,
         until: scenario.until,
@@ -333,7 +333,7 @@ impl Draw<'_> {
             group.push(Selector::Node(pool.swap_remove(place)));
         }
         if self.at_leader() {
-            // `rest` must name somebody: the leader takes a place and does not add one.
+            // `rest` must match a node: the leader takes a place and does not add one.
             group.pop();
             group.push(Selector::Foremost);
         }
@@ -408,7 +408,7 @@ impl Draw<'_> {
             self.push(calm, StepCommand::Heal);
         }
         if self.plan.changes + self.plan.observers > 0 {
-            // Whoever was left outside comes back, once it was judged whether the others work on.
+            // Removed nodes rejoin after the liveness check.
             let nodes = self.nodes.clone();
             let late = (self.until - calm).0 / 10;
             let pause = late * 5 / nodes.len() as u64;

@@ -18,7 +18,7 @@ use super::value::{self, Value};
 use super::write;
 use crate::scenario::sentence::role_name;
 use crate::scenario::units::{print_ppm, read_span};
-use crate::scenario::{Bound, Commit, Comparison, Groups, Links, Selector, Targets, Which, has, properties};
+use crate::scenario::{Bound, Commit, Comparison, Groups, Links, Selector, Targets, Which, properties, vocabulary};
 
 /// No convicted node, or no vote.
 pub(crate) const NOBODY: &str = "nobody";
@@ -32,14 +32,14 @@ pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> 
         "chance" => Some(value.chance()?.into()),
         "clock rate" => Some(value.clock_rate()?.into()),
         "client" => Some(value.parse(|word| names.client(word))?.0),
-        "role" => Some(value.parse(|word| has::role(names.protocol, word))? as u64),
+        "role" => Some(value.parse(|word| vocabulary::role(names.protocol, word))? as u64),
         "range" => value.range().map(|_| None)?,
         "node" => value.parse(|word| names.node(word)).map(|_| None)?,
         "end" => value.parse(|word| names.selector(word)).map(|_| None)?,
-        "kind" => value.parse(|word| has::kind(names.protocol, word)).map(|_| None)?,
-        "counter" => value.parse(|word| has::counter(names.protocol, word)).map(|_| None)?,
+        "kind" => value.parse(|word| vocabulary::kind(names.protocol, word)).map(|_| None)?,
+        "counter" => value.parse(|word| vocabulary::counter(names.protocol, word)).map(|_| None)?,
         "property" if value.text()? == properties::ANY => Some(0),
-        "property" => value.parse(|word| has::property(names.protocol, word)).map(|_| None)?,
+        "property" => value.parse(|word| vocabulary::property(names.protocol, word)).map(|_| None)?,
         "groups" => value.list("groups as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
         "ttl" if value.duration()? == Span(0) => {
             return Err(value.error("write a ttl above zero, as \"2s\", or delete the key"));

@@ -8,18 +8,18 @@ use quorumscope_core::types::NodeId;
 
 use super::value::{Result, Value};
 use crate::adversary::{Trick, is_idle, misses};
-use crate::scenario::{Scenario, Selector, Step, StepCommand, has};
+use crate::scenario::{Scenario, Selector, Step, StepCommand, vocabulary};
 
 pub(super) fn check_tricks(step: Value<'_>) -> Result<()> {
     let protocol = step.names.protocol;
     if !protocol.signs() {
-        return Err(step.error(&format!("{} has no liars: its nodes believe each other", protocol.name())));
+        return Err(step.error(&format!("{} has no liars: it tolerates only crashes", protocol.name())));
     }
     let Some(tricks) = step.get("as") else { return Ok(()) };
     if tricks.list("tricks as [\"twins\", \"withhold\"]")?.is_empty() {
-        return Err(tricks.error("a liar needs a trick at least, as [\"twins\"]"));
+        return Err(tricks.error("a liar needs at least one trick, as [\"twins\"]"));
     }
-    tricks.items().iter().try_for_each(|trick| trick.parse(|word| has::trick(protocol, word)))
+    tricks.items().iter().try_for_each(|trick| trick.parse(|word| vocabulary::trick(protocol, word)))
 }
 
 pub(super) fn check_victims(

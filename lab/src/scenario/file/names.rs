@@ -45,7 +45,7 @@ impl Names {
             }
             Selector::Bound(name) if !self.bound.contains(&name) => {
                 if self.bound_anywhere.contains(&name) {
-                    return Err(format!("\"{word}\" means nobody yet: it is bound later in the run"));
+                    return Err(format!("\"{word}\" is not bound yet: a later step binds it"));
                 }
                 let keywords = Selector::WORDS.into_iter().map(|(name, _)| name);
                 Err(unknown(

@@ -12,7 +12,7 @@ use super::names::Names;
 use super::value::{Error, Result, Value};
 use crate::keys::Scheme;
 use crate::protocols::{Feature, Field, ProtocolName, Settings};
-use crate::scenario::{Scenario, Selector, has};
+use crate::scenario::{Scenario, Selector, vocabulary};
 use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload};
 
 /// Longest run: an hour of virtual time.
@@ -67,7 +67,7 @@ pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
 /// Reads all but steps and expectations, over the defaults in `scenario`.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     document.table(document.name, &KEYS)?;
-    scenario.protocol = document.need("protocol")?.parse(has::protocol)?;
+    scenario.protocol = document.need("protocol")?.parse(vocabulary::protocol)?;
     scenario.nodes = document.need("nodes")?.nodes()?;
     scenario.voters = scenario.nodes.clone();
     let names = &Names::of(scenario);
@@ -147,7 +147,7 @@ fn until(value: Value<'_>) -> Result<Time> {
 fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     let (protocol, mut off) = (table.names.protocol, Vec::new());
     for value in table.entries()? {
-        let rule = has::rule(value.name).map_err(|message| value.error(&message))?;
+        let rule = vocabulary::rule(value.name).map_err(|message| value.error(&message))?;
         if !protocol.has(rule) {
             return Err(value.error(&format!("a run of {} cannot switch \"{}\" off", protocol.name(), value.name)));
         }

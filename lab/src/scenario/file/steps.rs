@@ -11,7 +11,9 @@ use crate::check::property::LINEARIZABILITY;
 use crate::protocols::Feature;
 use crate::scenario::document::unsupported;
 use crate::scenario::units::print_span;
-use crate::scenario::{Bound, Comparison, Cue, Expect, Fact, Pattern, Scenario, Selector, Step, Wait, When, has};
+use crate::scenario::{
+    Bound, Comparison, Expect, Fact, Pattern, Scenario, Selector, Step, Trigger, Wait, When, vocabulary,
+};
 
 /// Matches every kind of message.
 pub(crate) const ANY: &str = "any";
@@ -135,26 +137,26 @@ fn fact(value: Value<'_>) -> Result<Fact> {
     let (protocol, name) = (value.names.protocol, value.names.protocol.name());
     Err(value.error(&match value.name {
         "vote" if !protocol.supports(Feature::Votes) => format!("{name} records no votes for a leader"),
-        "convicted" if !protocol.signs() => format!("{name} convicts nobody: its nodes believe each other"),
-        "convicted" if value.items().is_empty() => "where nobody is convicted, write convicted = \"nobody\"".into(),
+        "convicted" if !protocol.signs() => format!("{name} has no convictions: it tolerates only crashes"),
+        "convicted" if value.items().is_empty() => "to expect no conviction, write convicted = \"nobody\"".into(),
         _ => return Fact::deserialize(Variant::entry(value)),
     }))
 }
 
 fn wait(table: Value<'_>) -> Result<Wait> {
-    let cue = match (table.get("when"), table.get("after")) {
+    let trigger = match (table.get("when"), table.get("after")) {
         (Some(_), Some(after)) => {
             return Err(after.error("a step waits for one thing: give \"when\" and \"after\" a step each"));
         }
-        (Some(when), None) => Some(Cue::Facts(awaited(when)?)),
+        (Some(when), None) => Some(Trigger::Facts(awaited(when)?)),
         (None, after) => after.map(message).transpose()?,
     };
     let within = table.read("within", Value::duration)?;
-    if within.is_some() && cue.is_none() {
+    if within.is_some() && trigger.is_none() {
         let message = "\"within\" limits how long a step waits: say for what, as when = \"n2 leads\"";
         return Err(table.error_at("within", message));
     }
-    Ok(Wait { cue, within, delay: table.read("delay", Value::duration)?.unwrap_or_default() })
+    Ok(Wait { trigger, within, delay: table.read("delay", Value::duration)?.unwrap_or_default() })
 }
 
 fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
@@ -187,7 +189,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
             Ok(Fact::Term(Comparison { node: vec![names.node(who)?], is: Bound::Exactly(term) }))
         }
         [who, "is", role] | [who, "is", "a" | "an", role] => {
-            Ok(Fact::Role { is: has::role(names.protocol, role)?, node: vec![names.node(who)?] })
+            Ok(Fact::Role { is: vocabulary::role(names.protocol, role)?, node: vec![names.node(who)?] })
         }
         _ => {
             let forms =
@@ -198,7 +200,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
     }
 }
 
-fn message(value: Value<'_>) -> Result<Cue> {
+fn message(value: Value<'_>) -> Result<Trigger> {
     if !value.toml().is_table() {
         let shape = "a message as { arrived = \"heartbeat\", from = \"n1\" }; a pause is delay = \"50ms\"";
         return Err(value.expected(shape));
@@ -210,5 +212,5 @@ fn message(value: Value<'_>) -> Result<Cue> {
     let kind = if event.text()? == ANY { None } else { forms::kind(event)? };
     let side = |key| table.read(key, forms::ends).map(Option::unwrap_or_default);
     let pattern = Pattern { from: side("from")?, to: side("to")?, kind, lasting: None };
-    Ok(Cue::Message { arrives: event.name == "arrived", pattern })
+    Ok(Trigger::Message { arrives: event.name == "arrived", pattern })
 }

@@ -12,7 +12,7 @@ use super::steps::ANY;
 use crate::protocols::{Field, ProtocolName, Settings};
 use crate::scenario::sentence::{role_name, wait_text};
 use crate::scenario::units::{print_ppm, print_span};
-use crate::scenario::{Bound, Comparison, Cue, Expect, Fact, Scenario, Selector, Step, When};
+use crate::scenario::{Bound, Comparison, Expect, Fact, Scenario, Selector, Step, Trigger, When};
 use crate::sim::{Between, ClientSetup, Network, TRUE_RATE_PPM};
 
 /// A file that is being written.
@@ -134,7 +134,7 @@ impl File {
         self.table("[step]");
         self.put_if(step.wait.is_none() || step.at != before, "at", span(Span(step.at.0)));
         if let Some(wait) = &step.wait {
-            wait.cue.iter().for_each(|awaited| self.line(&cue(awaited)));
+            wait.trigger.iter().for_each(|awaited| self.line(&trigger(awaited)));
             self.put("within", wait.within.map(span).unwrap_or_default());
             self.put_if(wait.delay > Span(0), "delay", span(wait.delay));
         }
@@ -203,10 +203,12 @@ fn facts(facts: &[Fact]) -> Vec<String> {
     facts.iter().map(|fact| entries(&line(fact)).into()).collect()
 }
 
-fn cue(cue: &Cue) -> String {
-    match cue {
-        Cue::Facts(all) => format!("when = {}", phrase(all).map_or_else(|| table(&facts(all)), |words| quote(&words))),
-        Cue::Message { arrives, pattern } => {
+fn trigger(trigger: &Trigger) -> String {
+    match trigger {
+        Trigger::Facts(all) => {
+            format!("when = {}", phrase(all).map_or_else(|| table(&facts(all)), |words| quote(&words)))
+        }
+        Trigger::Message { arrives, pattern } => {
             let event = if *arrives { "arrived" } else { "sent" };
             let mut parts = vec![format!("{event} = {}", quote(pattern.kind.as_deref().unwrap_or(ANY)))];
             for (key, ends) in [("from", &pattern.from), ("to", &pattern.to)] {

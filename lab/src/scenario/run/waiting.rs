@@ -11,7 +11,7 @@ use quorumscope_core::types::Time;
 
 use super::Run;
 use crate::scenario::act::{Filter, pattern_of};
-use crate::scenario::document::{Cue, Step, Wait};
+use crate::scenario::document::{Step, Trigger, Wait};
 use crate::scenario::facts::Scene;
 use crate::scenario::sentence;
 use crate::scenario::units::print_span;
@@ -29,7 +29,7 @@ pub(super) struct Waiting {
 
 /// Whether a step wants to know which messages pass.
 pub(super) fn listens(step: &Step) -> bool {
-    let waits = matches!(&step.wait, Some(Wait { cue: Some(Cue::Message { .. }), .. }));
+    let waits = matches!(&step.wait, Some(Wait { trigger: Some(Trigger::Message { .. }), .. }));
     waits || step.command.as_ref().and_then(pattern_of).is_some_and(|(pattern, _)| pattern.lasting.is_some())
 }
 
@@ -89,15 +89,15 @@ impl Run {
 
     /// What a step has waited for in vain.
     fn missed(&self, place: usize) -> String {
-        let cue = self.scenario.steps.get(place).and_then(|step| step.wait.as_ref()?.cue.as_ref());
-        match cue {
-            Some(Cue::Facts(facts)) => {
+        let trigger = self.scenario.steps.get(place).and_then(|step| step.wait.as_ref()?.trigger.as_ref());
+        match trigger {
+            Some(Trigger::Facts(facts)) => {
                 let scene = self.scene();
                 let why = facts.iter().find_map(|fact| scene.fact(fact).err());
                 let why = why.map(|why| format!(" ({})", why.text())).unwrap_or_default();
                 format!("this had not come true: {}{why}", sentence::facts(facts))
             }
-            Some(Cue::Message { arrives, pattern }) => {
+            Some(Trigger::Message { arrives, pattern }) => {
                 let how = if *arrives { "arrived" } else { "been sent" };
                 format!("no {} had {how}", sentence::message_text(pattern))
             }
@@ -156,10 +156,10 @@ impl Run {
 
 /// Whether that has happened which a step waits for.
 fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[Passing]) -> bool {
-    match &wait.cue {
+    match &wait.trigger {
         None => true,
-        Some(Cue::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),
-        Some(Cue::Message { arrives, pattern }) => {
+        Some(Trigger::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),
+        Some(Trigger::Message { arrives, pattern }) => {
             let mut meant = passing.iter().filter(|passing| passing.arrived == *arrives);
             // Whom its words name is looked up for each message: a leader may be there by then.
             meant.any(|passing| {

@@ -1,7 +1,7 @@
 //! How does a node begin to lie?
 //!
 //! Several that are named together work together: they have each other's keys,
-//! and deceive the same others. Whoever lies once lies for good, also after a
+//! and deceive the same others. A node that lies once lies for good, also after a
 //! restart: nobody could tell when it became honest again. Twins may change sides: their two copies
 //! live on, and each talks to others from then on.
 
@@ -32,7 +32,7 @@ impl<P: Subject> World<P> {
         let tricks = self.tricks(tricks)?;
         let Some(trust) = &self.trust else {
             return Err(CommandError::Value(format!(
-                "nodes of {} believe each other: one liar breaks it",
+                "{} has no liars: it tolerates only crashes",
                 P::name(&self.config)
             )));
         };
@@ -96,7 +96,7 @@ impl<P: Subject> World<P> {
         let protocol = self.setup.protocol;
         let known: Vec<&str> = Trick::of(protocol).map(Trick::name).collect();
         if names.is_empty() {
-            return Err(CommandError::Value("a liar needs a trick at least".into()));
+            return Err(CommandError::Value("a liar needs at least one trick".into()));
         }
         let read = |name: &String| {
             let trick = Trick::named(name).filter(|trick| trick.fits(protocol));

@@ -54,8 +54,8 @@ pub enum CommandError {
     /// There is no timer.
     #[error("{0} has no timer that could fire")]
     NoTimer(NodeId),
-    /// There is nobody to propose.
-    #[error("nobody can propose: add a client to the run")]
+    /// The run has no client.
+    #[error("the run has no client to propose: add one")]
     NoClient,
     /// Not an operation.
     #[error("the operation cannot be read: encode it as a command of the run's machine")]

@@ -1,4 +1,4 @@
-//! What of the expectations' words does a protocol have?
+//! Which names may a scenario use with a protocol?
 //!
 //! Roles, properties, counters and kinds of messages: a scenario that speaks of those
 //! of another protocol would say nothing, or could never hold. An error lists what there is.
@@ -187,6 +187,16 @@ mod tests {
         }
         assert!(!has_property(ProtocolName::Pbft, property::ELECTION_SAFETY));
         assert!(!has_property(ProtocolName::Raft, property::AGREEMENT));
+    }
+
+    /// A file is written with the common name of each role, so every protocol must read that name.
+    #[test]
+    fn every_role_is_read_as_it_is_written() {
+        for protocol in ProtocolName::ALL {
+            for (_, its) in protocol.spec().roles {
+                assert_eq!(role(protocol, crate::scenario::sentence::role_name(*its)), Ok(*its));
+            }
+        }
     }
 
     fn counter_is(protocol: ProtocolName, word: &str) -> bool {
