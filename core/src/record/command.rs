@@ -205,6 +205,8 @@ pub enum CommandOf<A: Addressing> {
         /// How it reads beside the log; `None` where it asks through the log.
         how: Option<ReadHow>,
     },
+    /// A node sends each answer to a client twice, until the next `Heal`.
+    AnswerTwice(A::Each),
 }
 
 /// Translates targets from one addressing to another. An error says in one line why a target has no translation.
@@ -246,6 +248,7 @@ impl<A: Addressing> CommandOf<A> {
             Self::Timeout(nodes) => return each(nodes, &To::Timeout),
             Self::LoseDisk(nodes) => return each(nodes, &To::LoseDisk),
             Self::Snapshot(nodes) => return each(nodes, &To::Snapshot),
+            Self::AnswerTwice(nodes) => return each(nodes, &To::AnswerTwice),
             Self::Skew { node, by } => return each(node, &|node| To::Skew { node, by: *by }),
             Self::Drift { node, rate_ppm } => return each(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
             Self::Disk { node, latency } => return each(node, &|node| To::Disk { node, latency: *latency }),

@@ -120,6 +120,8 @@ pub(crate) struct Links<M> {
     pub(crate) cut: BTreeSet<(Endpoint, Endpoint)>,
     /// One bit for each cut link, so that most messages need no search. Links may share a bit.
     cut_filter: u64,
+    /// The nodes that send each answer to a client twice.
+    pub(crate) answer_twice: Vec<Endpoint>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
     free: Vec<u32>,
@@ -145,6 +147,7 @@ impl<M: Clone> Links<M> {
             cut: BTreeSet::new(),
             cut_filter: 0,
             rng,
+            answer_twice: Vec::new(),
             slots: Vec::new(),
             free: Vec::new(),
             numbers: 0,
@@ -172,6 +175,7 @@ impl<M: Clone> Links<M> {
         let latency = self.latency(from, to);
         let first = self.rng.span(latency);
         let doubled = self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
+        let doubled = doubled || (matches!(to, Endpoint::Client(_)) && self.answer_twice.contains(&from));
         Fate::Arrives(first, doubled.then(|| self.rng.span(latency)))
     }
 

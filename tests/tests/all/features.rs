@@ -73,7 +73,7 @@ fn honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
-const CASES: [Case; 72] = [
+const CASES: [Case; 73] = [
     ("late-heartbeat", "followers that keep what follows", |scenario| {
         scenario.rules_off.push(Rule::KeepMatchingSuffix);
     }),
@@ -246,6 +246,9 @@ const CASES: [Case; 72] = [
     }),
     ("session-expires", "sessions that last", |scenario| scenario.machine.session_timeout = None),
     ("retry-applied-once", "no sessions", |scenario| scenario.rules_off.push(Rule::ExactlyOnce)),
+    ("answer-twice", "a leader that answers once", |scenario| {
+        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::AnswerTwice(_))));
+    }),
     ("unknown-outcome", "a client that never gives up", |scenario| scenario.clients[0].attempts = 0),
     ("overload", "no bound on what is uncommitted", |scenario| {
         scenario.settings.raft.config.max_uncommitted_bytes = 1 << 20

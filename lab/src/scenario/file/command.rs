@@ -26,6 +26,7 @@ enum Syntax {
     Timeout(Targets),
     LoseDisk(Targets),
     Snapshot(Targets),
+    AnswerTwice(Targets),
     Cut(#[serde(with = "forms::links")] Links),
     Mend(#[serde(with = "forms::links")] Links),
     Hold(#[serde(with = "forms::which")] Which),

@@ -103,6 +103,7 @@ impl<P: Subject> World<P> {
             Command::Heal => {
                 self.admit(command);
                 self.links.cut.clear();
+                self.links.answer_twice.clear();
                 self.record_cuts();
             }
             Command::Hold(message) => self.hold(*message)?,
@@ -136,6 +137,7 @@ impl<P: Subject> World<P> {
                 self.links.set_latency(*between);
                 self.say(None, format!("latency {} to {} ms", millis(between.0), millis(between.1)));
             }
+            Command::AnswerTwice(node) => self.answer_twice(*node, command)?,
             Command::LoseDisk(node) => self.lose_disk(*node, command)?,
             Command::Reconfigure { node, change } => self.reconfigure(*node, change, command)?,
             Command::Subscribe { node, edges, keys } => self.subscribe(*node, edges, keys, command)?,
@@ -147,6 +149,14 @@ impl<P: Subject> World<P> {
             Command::Byzantine { nodes, tricks, against } => self.make_liars(nodes, tricks, against, command)?,
         }
         self.settle();
+        Ok(())
+    }
+
+    fn answer_twice(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
+        let index = self.known(node)?;
+        self.admit(command);
+        self.links.answer_twice.push(Endpoint::Node(node));
+        self.say(Some(index), format!("{node} sends each answer twice"));
         Ok(())
     }
 
