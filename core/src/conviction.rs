@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::crypto::Hash256;
 use crate::types::NodeId;
 
-/// A verdict that everybody comes to.
+/// A verdict that every honest node reaches from the same evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Conviction {
     /// Who has lied.
@@ -33,7 +33,7 @@ impl Conviction {
     }
 }
 
-/// What somebody has done.
+/// A provable violation of a protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Offence {

@@ -13,7 +13,7 @@
 //! by itself what of it concerns it, so a missing tag costs bytes and nothing else.
 //! A command over several ranges must apply to each alone.
 //!
-//! Who feeds edges stands in `raft/edges`, what their machines do in `machine/session`.
+//! Who feeds edges is in `raft/edges`, what their machines do in `machine/session`.
 
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
     if entry.kind != EntryKind::Command {
         return None;
     }
-    let (session, acknowledged) = session::standing(&entry.payload)?;
+    let (session, acknowledged) = session::session_of(&entry.payload)?;
     let mut chain = Chain::new();
     entry.hash(&mut chain);
     let left_out = LeftOut { entry: Digest(chain.finish()), session, acknowledged };

@@ -93,7 +93,7 @@ impl Proposal {
     }
 }
 
-/// What stands in the place of a body.
+/// What replaces a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeftOut {
     /// Digest of the whole entry.

@@ -1,7 +1,58 @@
 //! Consensus protocols as deterministic state machines.
 //!
-//! No I/O, no clock, no entropy, no async: time and randomness are inputs,
-//! promises are data. Start with [`protocol`], then [`protocols::raft`].
+//! This crate does no I/O and reads no clock. Your program, the *executor*, passes each input to a node and carries out
+//! the effects that the node returns. Start with [`protocol`], then read [`protocols::raft`].
+//!
+//! # Example
+//!
+//! A Raft cluster of one node elects itself and commits a command. `examples/three_nodes.rs` adds peers, a state machine
+//! and a client.
+//!
+//! ```
+//! use quorumscope_core::entry::Proposal;
+//! use quorumscope_core::membership::Membership;
+//! use quorumscope_core::protocol::{Effect, Effects, Input, Protocol, Role};
+//! use quorumscope_core::protocols::raft::{AllOn, Config, Raft};
+//! use quorumscope_core::storage::DiskImage;
+//! use quorumscope_core::types::{ClientId, NodeId, Now, RequestNumber};
+//!
+//! let (id, seed, mut now) = (NodeId(1), 7, Now::default());
+//! let mut disk = DiskImage::formatted(1, id, Membership::of(vec![id]));
+//! disk.incarnation.0 += 1;
+//! let mut node = Raft::recover(&Config::new(vec![id], AllOn), id, &disk, seed, now)?;
+//!
+//! // Time is an input: jump to the election timeout.
+//! now.mono = node.next_deadline().expect("a voter has an election timer");
+//! let command = Proposal::open_session(ClientId(1), RequestNumber(1));
+//!
+//! // This executor finishes all effects before the next step, so it need not report them.
+//! let (mut effects, mut applied) = (Effects::immediate(), Vec::new());
+//! for input in [Input::DeadlineReached, Input::Propose(vec![command])] {
+//!     node.step(now, input, &mut effects);
+//!     for effect in effects.drain() {
+//!         match effect {
+//!             Effect::Write(write) => disk.apply(&write)?,
+//!             Effect::Apply { from, through } => applied.extend_from_slice(disk.entries(from, through)),
+//!             other => panic!("unexpected effect: {other:?}"),
+//!         }
+//!     }
+//! }
+//!
+//! assert_eq!(node.role(), Role::Leader);
+//! assert_eq!(applied.last().map(|entry| entry.client), Some(ClientId(1)));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Layers
+//!
+//! Each layer imports only the layers before it.
+//!
+//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
+//! 2. [`protocol`]: the interface between a node and its executor.
+//! 3. [`replica`]: what the Byzantine protocols share.
+//! 4. [`machine`]: state machines and client sessions.
+//! 5. [`protocols`]: one folder for each protocol, and the registry.
+//! 6. [`event`], [`record`], [`wire`]: the types that join all protocols for observers.
 
 // Tests may; a protocol path says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]

@@ -96,7 +96,7 @@ impl Membership {
         (rest.is_empty() && members.is_well_formed()).then_some(members)
     }
 
-    /// Whether somebody votes, all lists are sorted, name a node once, and are short enough, and no observer or edge
+    /// Whether a voter exists, all lists are sorted, name a node once, and are short enough, and no observer or edge
     /// has another part as well.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
@@ -117,34 +117,34 @@ impl Membership {
     /// The configuration that a change leads to, not joint yet.
     ///
     /// # Errors
-    /// The first reason for which the change makes no sense here.
-    pub fn after(&self, change: &MembershipChange) -> Result<Self, Nonsense> {
+    /// The first reason for which the change is invalid here.
+    pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidChange> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
         let known = |node: &NodeId| self.contains(*node);
         let subscribe = || edge.iter().map(|edge| &edge.node);
         if let Some(node) = add.iter().chain(observe).chain(subscribe()).find(|node| known(node)) {
-            return Err(Nonsense::IsMember(*node));
+            return Err(InvalidChange::IsMember(*node));
         }
         if let Some(node) = observe.iter().chain(subscribe()).find(|node| add.contains(node)) {
-            return Err(Nonsense::IsMember(*node));
+            return Err(InvalidChange::IsMember(*node));
         }
         if let Some(node) = subscribe().find(|node| observe.contains(node)) {
-            return Err(Nonsense::IsMember(*node));
+            return Err(InvalidChange::IsMember(*node));
         }
         if let Some(edge) = edge.iter().find(|edge| !edge.is_well_formed()) {
-            return Err(Nonsense::NoSubscription(edge.node));
+            return Err(InvalidChange::NoSubscription(edge.node));
         }
         if let Some(node) = promote.iter().find(|node| self.is_observer(**node) || self.edge(**node).is_some()) {
-            return Err(Nonsense::IsObserver(*node));
+            return Err(InvalidChange::IsObserver(*node));
         }
         if let Some(node) = promote.iter().find(|node| !self.learners.contains(node)) {
-            return Err(Nonsense::IsNoLearner(*node));
+            return Err(InvalidChange::IsNoLearner(*node));
         }
         if let Some(node) = remove.iter().find(|node| !known(node) || promote.contains(node)) {
-            return Err(Nonsense::IsNoMember(*node));
+            return Err(InvalidChange::IsNoMember(*node));
         }
         if let Some(node) = demote.iter().find(|node| !self.voters.contains(node) || remove.contains(node)) {
-            return Err(Nonsense::IsNoVoter(*node));
+            return Err(InvalidChange::IsNoVoter(*node));
         }
         let stays = |node: &&NodeId| !remove.contains(node);
         let votes = |node: &&NodeId| stays(node) && !demote.contains(node);
@@ -155,15 +155,15 @@ impl Membership {
         let mut edges: Vec<Edge> = self.edges.iter().filter(|edge| stays(&&edge.node)).cloned().collect();
         for new in edge {
             match edges.binary_search_by(|known| known.node.cmp(&new.node)) {
-                Ok(_) => return Err(Nonsense::IsMember(new.node)),
+                Ok(_) => return Err(InvalidChange::IsMember(new.node)),
                 Err(at) => edges.insert(at, new.clone()),
             }
         }
         let next = Self { voters, outgoing: Vec::new(), learners, observers, edges };
         match next.voters.len() + next.learners.len() + next.observers.len() + next.edges.len() {
-            _ if next.voters.is_empty() => Err(Nonsense::NobodyVotes),
-            count if count > MAX_MEMBERS => Err(Nonsense::TooMany),
-            _ if next == self.left() => Err(Nonsense::Nothing),
+            _ if next.voters.is_empty() => Err(InvalidChange::NobodyVotes),
+            count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
+            _ if next == self.left() => Err(InvalidChange::Nothing),
             _ => Ok(next),
         }
     }
@@ -196,9 +196,9 @@ pub struct MembershipChange {
     pub demote: Vec<NodeId>,
 }
 
-/// Why a change makes no sense for a configuration.
+/// Why a change is invalid for a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
-pub enum Nonsense {
+pub enum InvalidChange {
     /// It joins twice.
     #[error("{0} is a member already")]
     IsMember(NodeId),
@@ -256,12 +256,12 @@ mod tests {
         assert_eq!(before.after(&swap), Ok(after));
         let change =
             |add, promote, remove| before.after(&MembershipChange { add, promote, remove, ..Default::default() });
-        assert_eq!(change(vec![c], vec![], vec![]), Err(Nonsense::IsMember(c)));
-        assert_eq!(change(vec![], vec![d], vec![]), Err(Nonsense::IsNoLearner(d)));
-        assert_eq!(change(vec![], vec![], vec![d]), Err(Nonsense::IsNoMember(d)));
-        assert_eq!(change(vec![], vec![c], vec![c]), Err(Nonsense::IsNoMember(c)));
-        assert_eq!(change(vec![], vec![], vec![a, b]), Err(Nonsense::NobodyVotes));
-        assert_eq!(change(vec![], vec![], vec![]), Err(Nonsense::Nothing));
+        assert_eq!(change(vec![c], vec![], vec![]), Err(InvalidChange::IsMember(c)));
+        assert_eq!(change(vec![], vec![d], vec![]), Err(InvalidChange::IsNoLearner(d)));
+        assert_eq!(change(vec![], vec![], vec![d]), Err(InvalidChange::IsNoMember(d)));
+        assert_eq!(change(vec![], vec![c], vec![c]), Err(InvalidChange::IsNoMember(c)));
+        assert_eq!(change(vec![], vec![], vec![a, b]), Err(InvalidChange::NobodyVotes));
+        assert_eq!(change(vec![], vec![], vec![]), Err(InvalidChange::Nothing));
     }
 
     #[test]
@@ -275,9 +275,9 @@ mod tests {
         let after = |voters, learners| Ok(Membership { voters, learners, ..Membership::default() });
         assert_eq!(demote(&[b], &[], &[]), after(vec![a], vec![b, c]));
         assert_eq!(demote(&[b], &[c], &[]), after(vec![a, c], vec![b]), "they change places in one step");
-        assert_eq!(demote(&[c], &[], &[]), Err(Nonsense::IsNoVoter(c)));
-        assert_eq!(demote(&[b], &[], &[b]), Err(Nonsense::IsNoVoter(b)), "it could mean either");
-        assert_eq!(demote(&[a, b], &[], &[]), Err(Nonsense::NobodyVotes));
+        assert_eq!(demote(&[c], &[], &[]), Err(InvalidChange::IsNoVoter(c)));
+        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidChange::IsNoVoter(b)), "it could mean either");
+        assert_eq!(demote(&[a, b], &[], &[]), Err(InvalidChange::NobodyVotes));
     }
 
     #[test]
@@ -291,11 +291,11 @@ mod tests {
         assert_eq!(observe(&[d], &[], &[], &[]).map(|next| next.observers), Ok(vec![c, d]));
         assert_eq!(observe(&[], &[], &[b], &[]).map(|next| next.observers), Ok(vec![c]), "a promotion keeps them");
         assert_eq!(observe(&[], &[], &[], &[c]).map(|next| next.observers), Ok(vec![]));
-        assert_eq!(observe(&[], &[], &[c], &[]), Err(Nonsense::IsObserver(c)));
-        assert_eq!(observe(&[c], &[], &[], &[]), Err(Nonsense::IsMember(c)));
-        assert_eq!(observe(&[b], &[], &[], &[]), Err(Nonsense::IsMember(b)));
-        assert_eq!(observe(&[a], &[], &[], &[a]), Err(Nonsense::IsMember(a)));
-        assert_eq!(observe(&[d], &[d], &[], &[]), Err(Nonsense::IsMember(d)));
+        assert_eq!(observe(&[], &[], &[c], &[]), Err(InvalidChange::IsObserver(c)));
+        assert_eq!(observe(&[c], &[], &[], &[]), Err(InvalidChange::IsMember(c)));
+        assert_eq!(observe(&[b], &[], &[], &[]), Err(InvalidChange::IsMember(b)));
+        assert_eq!(observe(&[a], &[], &[], &[a]), Err(InvalidChange::IsMember(a)));
+        assert_eq!(observe(&[d], &[d], &[], &[]), Err(InvalidChange::IsMember(d)));
     }
 
     #[test]
@@ -310,13 +310,13 @@ mod tests {
         let edges = vec![Edge::new(c, [7]), Edge::new(NodeId(4), [1, 2])];
         assert_eq!(join(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
         assert_eq!(join(&[c], &[]).map(|next| next.edges), Ok(vec![]));
-        assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(Nonsense::IsMember(c)));
-        assert_eq!(join(&[c], &[Edge::new(c, [8])]), Err(Nonsense::IsMember(c)), "its removal comes first");
-        assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(Nonsense::IsMember(b)));
-        assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(Nonsense::IsMember(NodeId(4))));
-        assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(Nonsense::NoSubscription(NodeId(4))));
+        assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(InvalidChange::IsMember(c)));
+        assert_eq!(join(&[c], &[Edge::new(c, [8])]), Err(InvalidChange::IsMember(c)), "its removal comes first");
+        assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidChange::IsMember(b)));
+        assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidChange::IsMember(NodeId(4))));
+        assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(InvalidChange::NoSubscription(NodeId(4))));
         let promote = MembershipChange { promote: vec![c], ..MembershipChange::default() };
-        assert_eq!(before.after(&promote), Err(Nonsense::IsObserver(c)));
+        assert_eq!(before.after(&promote), Err(InvalidChange::IsObserver(c)));
         assert_eq!(Membership::decode(&before.encode()), Some(before.clone()));
         let twice = Membership { observers: vec![b, c], ..before.clone() };
         assert_eq!(Membership::decode(&twice.encode()), None);

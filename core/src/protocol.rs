@@ -7,7 +7,7 @@
 //! **Promises are data.** A send that promises something durable names the
 //! write that makes it true (`after`), and the executor may not overtake it.
 //!
-//! What an executor has to keep to stands at [`Protocol`].
+//! [`Protocol`] states the executor's contract.
 //!
 //! Read `effects` next: the buffer; then `raft`, or `record` for what executors publish.
 
@@ -44,7 +44,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 
 /// A deterministic protocol: the same inputs at the same times give the same effects.
 ///
-/// Whoever runs one is its *executor*: it starts a node by [`recover`](Self::recover), calls [`step`](Self::step) with
+/// An *executor* runs the protocol: it starts a node by [`recover`](Self::recover), calls [`step`](Self::step) with
 /// each input, one after the other, and carries out the effects in their order. A step may have none. The file
 /// `core/examples/three_nodes.rs` has the smallest executor.
 ///
@@ -95,7 +95,7 @@ pub trait Protocol: Clone {
     /// Starts `node` from what its store holds. `seed` feeds its own generator and must differ
     /// between nodes and between incarnations (timeouts would repeat otherwise).
     ///
-    /// The settings make sense already: whoever reads them checks them, once for all nodes.
+    /// The caller has validated the settings, once for all nodes.
     /// [`Raft::recover`](crate::protocols::raft::Raft::recover) does both.
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, seed: u64, now: Now) -> Self;
 
@@ -105,7 +105,7 @@ pub trait Protocol: Clone {
     /// When it wants to be woken, on its own monotonic clock. One deadline a node, no ticks.
     fn next_deadline(&self) -> Option<Mono>;
 
-    /// Somebody lets its timer run out early, by hand: its clock skips this much time before the next step. The time did
+    /// A user fires the node's timer early: its clock skips this much time before the next step. The time did
     /// not pass, so nothing has waited for it.
     fn clock_skipped(&mut self, time: Span) {
         let _ = time;
@@ -180,7 +180,7 @@ pub enum Input<M> {
         #[serde(with = "crate::readable")]
         data: Bytes,
     },
-    /// Somebody asks for a snapshot now.
+    /// An operator asks for a snapshot now.
     TakeSnapshot,
     /// The state machine's next expiry is another one now: nothing in it expires before this log time.
     ExpiryAt(Option<Wall>),
@@ -272,7 +272,7 @@ pub struct Applied {
 pub enum Outcome {
     /// Committed and applied; the state machine's answer.
     Applied {
-        /// Where it stands in the log.
+        /// Its log index.
         index: LogIndex,
         /// What the state machine answered.
         #[serde(with = "crate::readable")]
@@ -307,7 +307,7 @@ pub enum Outcome {
     /// A relaxed command is durable at its leader, and at nobody else for certain: not yet safe, and without a
     /// result. It may still be lost with its leader. [`Outcome::Applied`] follows where it is not.
     Accepted {
-        /// Where it stands in that leader's log.
+        /// Its index in that leader's log.
         index: LogIndex,
         /// The leader's term: the entry is lost where another term is committed at that index.
         term: Term,
@@ -363,7 +363,7 @@ pub enum Effect<M, H, E> {
         /// What.
         outcome: Outcome,
     },
-    /// Answer whoever asked for other members, or for another leader.
+    /// Answer the operator's reconfiguration or leadership transfer.
     AnswerOperator(OperatorAnswer),
     /// An invariant of our own does not hold: stop the node.
     Broken(&'static str),

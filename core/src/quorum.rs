@@ -1,6 +1,6 @@
 //! How many make a quorum?
 //!
-//! All quorum arithmetic of the project stands here, by name. Raft takes its
+//! All quorum arithmetic of the project is here, by name. Raft takes its
 //! quorum system as a parameter, so that the hybrid can ask for Byzantine
 //! quorums without being a copy of Raft.
 

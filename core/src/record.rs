@@ -273,7 +273,7 @@ pub enum Body {
         /// Its length in bytes.
         bytes: u64,
     },
-    /// Somebody asked the node for a snapshot.
+    /// An operator asked the node for a snapshot.
     SnapshotAsked,
     /// What became of a request that was answered early, by the oracle's count.
     EarlyJudged {

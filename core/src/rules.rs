@@ -3,7 +3,7 @@
 //! Every guard is a named switch, on by default. One mechanism serves the page's
 //! break-it lab, the lessons, and the proof that the checkers work. The native
 //! node uses [`AllOn`], a type without switches: its checks are constants and
-//! cost nothing. Witnesses stand in `tests/scenarios/witness/<rule>.toml`.
+//! cost nothing. Witnesses are in `tests/scenarios/witness/<rule>.toml`.
 
 use core::fmt::Debug;
 

@@ -1,10 +1,10 @@
-//! What stands in the place of a log's beginning?
+//! What replaces a log's beginning?
 //!
 //! A snapshot is the state at one index, with sessions and membership (Raft
-//! paper §7; thesis §5.1): whoever has it needs no entry up to that index. It
+//! paper §7; thesis §5.1): a node that has it needs no entry up to that index. It
 //! travels in chunks; [`Assembly`] puts them together again, whatever is lost,
 //! doubled or out of order on the way, and takes no more memory than it was
-//! told. When one is made, sent and installed stands in `raft/snapshot`.
+//! told. When one is made, sent and installed is in `raft/snapshot`.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! What are the names and numbers that every part of the project shares?
 //!
 //! Newtypes without aliases: a term passed where an index is expected does not
-//! compile. No `usize` stands in anything that is hashed, serialized or drawn.
+//! compile. No `usize` is in anything that is hashed, serialized or drawn.
 //! Read `protocol` next.
 
 use core::fmt;
@@ -39,7 +39,7 @@ impl ClientId {
     /// A number that JavaScript holds exactly, and that no client has.
     pub const NODES: u64 = 1 << 52;
 
-    /// Whoever changes members where nodes may lie.
+    /// The client that reconfigures a Byzantine cluster.
     pub const OPERATOR: Self = Self(Self::NODES - 1);
 }
 
@@ -77,7 +77,7 @@ const TERM_BITS: u32 = 32;
 const TERM_MASK: u64 = (1 << TERM_BITS) - 1;
 
 number!(
-    /// A position in the log; the first entry stands at 1, 0 means "before all".
+    /// A position in the log; the first entry is at 1, 0 means "before all".
     LogIndex(u64), ""
 );
 number!(

@@ -6,7 +6,7 @@
 //! that has not been checked here. Sending, rooms and queues are the relay's and
 //! the node's; the page's live source uses this same module.
 //!
-//! The order of one connection, seen from whoever joins:
+//! The order of one connection, seen from the joining side:
 //! 1. it sends [`Frame::Hello`], and the relay answers [`Frame::Welcome`] and, as soon as it is
 //!    known, [`Frame::Cluster`]; or [`Frame::Problem`], and closes;
 //! 2. observers and controllers receive [`Frame::Records`] from then on, 20 times a second at
@@ -222,7 +222,7 @@ pub struct Request {
     pub to: NodeId,
     /// The record that asked: the request's name.
     pub id: RecordId,
-    /// What; client and number stand in it.
+    /// What; client and number are in it.
     pub proposal: Proposal,
 }
 
@@ -233,7 +233,7 @@ pub struct Question {
     pub to: NodeId,
     /// The record that asked: the question's name.
     pub id: RecordId,
-    /// What; client and number stand in it.
+    /// What; client and number are in it.
     pub request: ReadRequest,
 }
 

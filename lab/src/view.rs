@@ -11,7 +11,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Fate, NodeStatus, Verdict};
-use quorumscope_core::replica::epoch::Link;
+use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::snapshot::{Base, SnapshotMeta};
 use quorumscope_core::storage::Write;
@@ -133,8 +133,8 @@ impl NodeView {
     }
 
     /// The links that led it to its epoch, in order; none where voters do not change by epochs.
-    pub(crate) fn links(&self) -> &[Arc<Link>] {
-        self.hard.as_ref().and_then(AnyHard::epoch).map_or(&[], |epoch| &epoch.links)
+    pub(crate) fn links(&self) -> &[Arc<EpochProof>] {
+        self.hard.as_ref().and_then(AnyHard::epoch).map_or(&[], |epoch| &epoch.proofs)
     }
 
     /// The epoch that it is in; while it is down, the one that it comes back in.

@@ -53,7 +53,7 @@ pub struct Bundle {
     hash: Hash256,
 }
 
-/// A bundle as it travels: its hash is computed by whoever receives it.
+/// A bundle as it travels: the receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     proposals: SmallVec<[Proposal; 1]>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::fixed::fixed;
 use crate::types::{ClientId, NodeId};
 
-/// Somebody who signs. Node 1 and client 1 are two.
+/// A signer. Node 1 and client 1 are different signers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Identity {

@@ -14,7 +14,7 @@
 //! Registration is stricter than the predicate: see [`Ed25519Ring::register`].
 //!
 //! **Why these crates.** `ed25519-dalek` 2 signs (RFC 8032); the predicate
-//! stands in `ed25519/predicate.rs` over `curve25519-dalek` 4. Both are kept up
+//! is in `ed25519/predicate.rs` over `curve25519-dalek` 4. Both are kept up
 //! (BSD-3-Clause), ask for no entropy, and use `sha2` 0.10 as the rest of the
 //! project does; their next major versions use 0.11. Passed over:
 //! `ed25519-dalek`'s own verification, which leaves the cofactor out, so that
@@ -48,7 +48,7 @@ pub use verified::{Counts, Verified};
 pub struct Claim {
     /// Who is said to have signed.
     pub by: Identity,
-    /// What. Built anew from a message's fields by whoever judges it, never taken from the wire.
+    /// What. Built anew from a message's fields by a node that judges it, never taken from the wire.
     pub statement: Statement,
     /// The signature.
     pub signature: Signature,
@@ -75,7 +75,7 @@ pub trait Verifier: Debug + Send + Sync {
     /// Do all of these claims hold?
     ///
     /// # Errors
-    /// All or nothing: the error names the signer of the first claim that does not hold. One of somebody unknown
+    /// All or nothing: the error names the signer of the first claim that does not hold. One of an unknown signer
     /// does not.
     fn verify(&self, claims: &[Claim]) -> Result<(), Forged>;
 }

@@ -125,7 +125,7 @@ impl AnyCommand {
         }
     }
 
-    /// What a read of this machine asks for, where somebody wants to know what stands under a name or key.
+    /// What a read of this machine asks for, to look up a name or key.
     ///
     /// # Errors
     /// One line that says which names the machine has.
@@ -184,7 +184,7 @@ impl AnyMachine {
         }
     }
 
-    /// All that stands in it, name by name, as [`StateMachine::look`] tells each.
+    /// All that is in it, name by name, as [`StateMachine::look`] tells each.
     #[must_use]
     pub fn rows(&self) -> Vec<(String, String)> {
         let names: Vec<String> = match self {

@@ -3,7 +3,7 @@
 //! Nodes join and leave, agents are spawned on nodes, agents hold resources for
 //! a while or for good, settings have versions, and misbehaviour is recorded.
 //! Each command names the epoch of the controller that sent it: a higher one
-//! takes over, and whoever still acts under a lower one is fenced off. A
+//! takes over, and an owner that still acts under a lower one is fenced off. A
 //! controller that was asleep cannot undo what its successor did.
 //!
 //! A command that is repeated says what it said before: joins, spawns and
@@ -225,7 +225,7 @@ impl StateMachine for Cluster {
         answer.encode()
     }
 
-    /// The node stands in quarantine, for the offence, and loses [`SLASHED`] for the evidence. Nothing where nobody has
+    /// The node is in quarantine, for the offence, and loses [`SLASHED`] for the evidence. Nothing where nobody has
     /// joined under its name: it is convicted all the same.
     fn convicted(&mut self, log_time: Wall, conviction: &Conviction) {
         self.advance(log_time);

@@ -1,7 +1,7 @@
 //! What expires next?
 //!
 //! Names with their log times, soonest first. It can be computed from the
-//! state, so it stands in no digest and in no snapshot.
+//! state, so it is in no digest and in no snapshot.
 
 use std::collections::{BinaryHeap, VecDeque};
 

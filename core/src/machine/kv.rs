@@ -54,7 +54,7 @@ pub enum Answer {
     Value(Option<String>),
     /// The command's bytes could not be read; nothing changed.
     Malformed,
-    /// The command makes no sense in the present state; nothing changed.
+    /// The command is invalid in the present state; nothing changed.
     Refused(Refusal),
 }
 

@@ -1,4 +1,4 @@
-//! How are cases and the cluster asked for what stands in them?
+//! How are cases and the cluster asked for what is in them?
 //!
 //! Each of their commands changes something; this question changes nothing, so
 //! it may go beside the log as a read, or through it like a command. It names

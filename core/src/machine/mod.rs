@@ -59,7 +59,7 @@ pub trait StateMachine: Clone + Default {
     /// lets log time pass.
     fn next_expiry(&self) -> Option<Wall>;
 
-    /// Answers a command that reads, from the state as it is, at the log time of the last applied entry. Whoever
+    /// Answers a command that reads, from the state as it is, at the log time of the last applied entry. A caller that
     /// calls it decides how fresh the state is. A command that would change something is answered as malformed.
     fn query(&self, command: &[u8]) -> Bytes;
 

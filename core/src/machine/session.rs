@@ -13,8 +13,8 @@
 //! of the request that opened one may come late and open another, in which nothing
 //! is executed that was asked for in the first.
 //!
-//! What replicas ask for under their own keys needs no session: that somebody is
-//! convicted of a lie ([`decided`]). Whoever was stays in this state,
+//! What replicas ask for under their own keys needs no session: that a node is
+//! convicted of a lie ([`decided`]). A convicted node stays in this state,
 //! whatever the machine makes of it. Nor does a change of members, which the
 //! protocols look at and the machine does not ([`change`]).
 //!
@@ -38,7 +38,7 @@ mod payload;
 mod rest;
 
 use payload::Head;
-pub use payload::{Payload, SessionAnswer, ranges, standing};
+pub use payload::{Payload, SessionAnswer, ranges, session_of};
 use rest::Rest;
 
 /// How many sessions one cluster keeps: each costs every replica memory.
@@ -59,7 +59,7 @@ struct Session {
     last_used: LogIndex,
     /// Log time of that entry.
     last_used_at: Wall,
-    /// What came of the commands that are not acknowledged, by rising numbers: few, and new ones stand last.
+    /// What came of the commands that are not acknowledged, by rising numbers: few, and new ones go last.
     results: Vec<(RequestNumber, Bytes)>,
 }
 
@@ -307,7 +307,7 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// A replica asks for a conviction. Its signatures were verified by all who took part in ordering it; the words are
-    /// judged again, and the first piece against somebody counts.
+    /// judged again, and the first piece against a node counts.
     fn judge(&mut self, log_time: Wall, evidence: Option<Evidence>) -> SessionAnswer {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
             return SessionAnswer::Malformed;

@@ -2,7 +2,7 @@
 //!
 //! A sorted list of boxes: it costs a page far less code than a tree. A new name
 //! moves what stands behind it, 32 bytes each; names that rise move nothing.
-//! Keys of a store, of which there may be many more, stand in a tree.
+//! Keys of a store, of which there may be many more, are in a tree.
 
 use serde::{Deserialize, Serialize};
 

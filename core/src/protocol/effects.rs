@@ -116,7 +116,7 @@ impl<M, H, E> Effects<M, H, E> {
         self.list.push(Effect::Read { request, index, how });
     }
 
-    /// Notes an event; the closure runs only where somebody listens.
+    /// Notes an event; the closure runs only if the buffer keeps notes.
     #[inline]
     pub fn note(&mut self, event: impl FnOnce() -> E) {
         if self.listening {

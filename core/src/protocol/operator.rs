@@ -1,23 +1,23 @@
 //! What is an operator told?
 //!
-//! Whoever asks for other members or for another leader is answered like a
+//! An operator who asks for a reconfiguration or a leadership transfer is answered like a
 //! client: at once whether the node does it, and later what has come of it.
 
 use serde::{Deserialize, Serialize};
 
-use crate::membership::Nonsense;
+use crate::membership::InvalidChange;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// The answer to [`Input::Reconfigure`](super::Input::Reconfigure) and
 /// [`Input::TransferLeadership`](super::Input::TransferLeadership).
 ///
 /// The step that takes the request says whether it is accepted. What was accepted is answered once more when it is over;
-/// a node that crashes before that gives no second answer, and the configuration that acts tells what has happened.
+/// a node that crashes before that gives no second answer, and the current configuration tells what has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OperatorAnswer {
-    /// The change stands in the leader's log and acts from there on. It is not committed yet.
+    /// The change is in the leader's log and acts from there on. It is not committed yet.
     ChangeAccepted {
-        /// Where it stands.
+        /// Its position.
         index: LogIndex,
         /// The leader's term.
         term: Term,
@@ -26,7 +26,7 @@ pub enum OperatorAnswer {
     ChangeRefused(ChangeRefusal),
     /// What became of the change that was accepted at this index.
     ChangeOver {
-        /// Where it stood.
+        /// Its former position.
         index: LogIndex,
         /// What became of it.
         fate: ChangeFate,
@@ -38,7 +38,7 @@ pub enum OperatorAnswer {
     },
     /// Nothing has changed.
     TransferRefused(TransferRefusal),
-    /// Somebody leads. The transfer has failed where that is not the one who was to lead.
+    /// A leader is known. The transfer has failed where that is not the one who was to lead.
     TransferOver {
         /// Who was to lead.
         to: NodeId,
@@ -68,15 +68,16 @@ pub enum ChangeRefusal {
     },
     /// One change at a time: that at `index` is not committed, or joint.
     Pending {
-        /// Where it stands.
+        /// Its position.
         index: LogIndex,
     },
     /// The leader has not committed in its term: what an older leader changed may be unknown to it.
     NothingCommittedInTerm,
     /// A learner that lags would hold up every commit (thesis §4.2.1).
     NotCaughtUp(NodeId),
-    /// It makes no sense for the configuration that acts.
-    Nonsense(Nonsense),
+    /// The change is invalid for the current configuration.
+    #[serde(rename = "Nonsense")]
+    Invalid(InvalidChange),
 }
 
 /// Why leadership is not handed over.

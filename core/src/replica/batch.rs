@@ -23,7 +23,7 @@ pub struct Batch {
     hash: Hash256,
 }
 
-/// A batch as it travels: its hash is computed by whoever receives it.
+/// A batch as it travels: the receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     log_time: Option<Wall>,

@@ -1,7 +1,7 @@
 //! What proves that a quorum has said one thing?
 //!
 //! Signatures of enough distinct voters over one statement. The voters' own
-//! statement is computed by whoever uses the certificate, so that a certificate
+//! statement is computed by a node that uses the certificate, so that a certificate
 //! can prove nothing but what its place in a message says. Signatures are
 //! verified by the executor; [`Certificate::is_enough`] counts.
 

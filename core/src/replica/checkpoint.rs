@@ -1,10 +1,10 @@
 //! What proves a state?
 //!
-//! Replicas sign a [`Checkpoint`]: where it stands in the order of batches and
+//! Replicas sign a [`Checkpoint`]: where it is in the order of batches and
 //! in the log, and the hash of the snapshot's bytes, which hold the state and
 //! the sessions with the results that clients were told (PBFT §4.3). Signatures
 //! of a quorum make it *stable* ([`StableCheckpoint`]): the log up to it may go,
-//! and whoever lacks it may take the snapshot from anybody, liars included.
+//! and a node that lacks it may take the snapshot from anybody, liars included.
 //! [`Checkpoints`] counts, in bounded memory.
 //!
 //! Left out: how the snapshot travels (`transfer`), and who makes one when.
@@ -133,7 +133,7 @@ struct Vote {
 }
 
 /// Checkpoints on their way to be stable: at most one of each voter and sequence, so that memory is bounded by the
-/// range of sequences that whoever calls lets in.
+/// range of sequences that the caller lets in.
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoints {
     votes: Vec<Vote>,

@@ -10,7 +10,7 @@
 //!
 //! Read `request` next, then `batch`, `reply` and `pool`; then `pbft` or `hotstuff`,
 //! and `hybrid`, which goes over to `pbft` where it feels threatened; then `evidence`:
-//! what proves that somebody has lied.
+//! what proves that a node has lied.
 
 pub mod batch;
 pub mod certificate;

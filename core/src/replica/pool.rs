@@ -1,7 +1,7 @@
 //! Which requests wait, and which were answered?
 //!
 //! A replica keeps the bundles that clients have sent it until they are
-//! executed, in order of their arrival; whoever proposes takes from here what is
+//! executed, in order of their arrival; a node that proposes takes from here what is
 //! not proposed yet. It also keeps the last replies of each client, so that a
 //! request that comes again is answered again and not ordered again (PBFT
 //! §4.1). Both are bounded, and forgetting is always safe: what is ordered a
@@ -9,7 +9,7 @@
 //!
 //! **No client crowds out the others.** A client gets a place as long as its
 //! share, the new bundle included, is not larger than what stays free. However
-//! many clients ask for more than that, something stays free for whoever has
+//! many clients ask for more than that, something stays free for a client that has
 //! nothing here yet.
 //!
 //! Left out: when timers fire (they ask [`Pool::oldest`]), and who proposes.
@@ -137,7 +137,7 @@ impl Pool {
         }
     }
 
-    /// Takes a verified bundle even where it was executed: somebody who executes too does not remember it, and waits.
+    /// Takes a verified bundle even where it was executed: a node that executes too does not remember it, and waits.
     pub fn admit_again(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
@@ -236,7 +236,7 @@ impl Pool {
         self.pending.range(start..).any(|pending| !pending.is_proposed && !waits(&pending.bundle))
     }
 
-    /// Somebody has proposed this bundle. Without effect where it does not wait here.
+    /// A node has proposed this bundle. Without effect where it does not wait here.
     pub fn mark(&mut self, bundle: &Hash256) {
         if let Some(at) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(at)

@@ -43,7 +43,7 @@ pub struct Chunk {
 }
 
 impl FetchChunk {
-    /// The answer of somebody whose snapshot has this hash and these bytes; nothing where another one is asked for.
+    /// The answer of a node thatse snapshot has this hash and these bytes; nothing where another one is asked for.
     #[must_use]
     pub fn answer(&self, snapshot: Hash256, data: &Bytes, chunk_bytes: u32) -> Option<Chunk> {
         let start = usize::try_from(self.offset).ok().filter(|start| *start <= data.len())?;
@@ -61,9 +61,9 @@ pub enum Arrival {
     More(FetchChunk),
     /// All bytes are here, and they are the proven ones.
     Complete(Snapshot),
-    /// All bytes are here, and they are not the proven ones. The transfer begins anew with whoever is asked next.
+    /// All bytes are here, and they are not the proven ones. The transfer begins anew with a node that is asked next.
     Forged {
-        /// Whoever sent them all; `None` where they came from several.
+        /// The peer that sent them all; `None` where they came from several.
         by: Option<NodeId>,
     },
 }

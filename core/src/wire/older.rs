@@ -1,9 +1,9 @@
 //! How is a frame of the version before read?
 //!
-//! Types on the wire change in two ways only. A new variant stands last in its
-//! enum, so that the others keep their numbers. A new field stands last in its
+//! Types on the wire change in two ways only. A new variant goes last in its
+//! enum, so that the others keep their numbers. A new field goes last in its
 //! struct and has a default. So an old frame lacks nothing but fields, and what
-//! stands here hides those from serde, which takes their defaults.
+//! is here hides those from serde, which takes their defaults.
 
 use core::fmt;
 

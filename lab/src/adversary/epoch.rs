@@ -1,16 +1,16 @@
 //! How does a replica lie in a later epoch than the first?
 //!
 //! As in the first: its tricks pass through to the instance of the epoch, in the
-//! domain and among the voters of that one. With `forge` it also shows links
-//! that nobody else has signed, and words for states that never were; with
-//! `other-cluster` it signs its word for another cluster.
+//! domain and among the voters of that one. With `forge` it also shows proofs
+//! that nobody else has signed, and votes for states that never were; with
+//! `other-cluster` it signs its vote for another cluster.
 
 use std::sync::Arc;
 
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::Checkpoint;
-use quorumscope_core::replica::epoch::{Epochs, Instance, Link, Message, Seen, Sorted, Word, link};
+use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, Seen, Sorted, proof};
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::{Deceive, Means, Trick};
@@ -74,33 +74,33 @@ fn about_epochs<P: Instance>(
 ) -> Option<Vec<Message>> {
     let domain = P::setting(means.config).domain_of(epoch_of(message));
     match (trick, message) {
-        (Trick::OtherCluster, Message::Word(word)) => {
+        (Trick::OtherCluster, Message::EndVote(vote)) => {
             let there = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
-            let signature = means.sign(&link::statement(&word.checkpoint, &there));
-            Some(vec![Message::Word(Box::new(Word { signature, ..**word }))])
+            let signature = means.sign(&proof::statement(&vote.checkpoint, &there));
+            Some(vec![Message::EndVote(Box::new(EndVote { signature, ..**vote }))])
         }
-        (Trick::Forge, Message::Word(word)) => {
-            let state = Checkpoint { bytes: word.checkpoint.bytes ^ 1, ..word.checkpoint };
-            let signature = means.sign(&link::statement(&state, &domain));
-            let false_word = Message::Word(Box::new(Word { checkpoint: state, signature, ..**word }));
-            Some(vec![false_word, false_link(word, &domain, means), message.clone()])
+        (Trick::Forge, Message::EndVote(vote)) => {
+            let state = Checkpoint { bytes: vote.checkpoint.bytes ^ 1, ..vote.checkpoint };
+            let signature = means.sign(&proof::statement(&state, &domain));
+            let false_vote = Message::EndVote(Box::new(EndVote { checkpoint: state, signature, ..**vote }));
+            Some(vec![false_vote, false_proof(vote, &domain, means), message.clone()])
         }
-        (_, Message::Word(_) | Message::Links(_) | Message::Here { .. }) => None,
+        (_, Message::EndVote(_) | Message::Proofs(_) | Message::Here { .. }) => None,
     }
 }
 
 /// The liars alone are said to vote from now on, and all to have signed that.
-fn false_link<P: Instance>(word: &Word, domain: &Domain, means: &mut Means<'_, Epochs<P>>) -> Message {
+fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, means: &mut Means<'_, Epochs<P>>) -> Message {
     let members = Membership::of(means.plan.liars.clone());
-    let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..word.checkpoint };
-    let certificate = means.certificate(|_| link::statement(&checkpoint, domain));
-    Message::Links(vec![Arc::new(Link { epoch: word.epoch, checkpoint, members, certificate })])
+    let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };
+    let certificate = means.certificate(|_| proof::statement(&checkpoint, domain));
+    Message::Proofs(vec![Arc::new(EpochProof { epoch: vote.epoch, checkpoint, members, certificate })])
 }
 
 fn epoch_of(message: &Message) -> u64 {
     match message {
-        Message::Word(word) => word.epoch,
-        Message::Links(links) => links.last().map_or(0, |link: &Arc<Link>| link.epoch),
+        Message::EndVote(vote) => vote.epoch,
+        Message::Proofs(proofs) => proofs.last().map_or(0, |proof: &Arc<EpochProof>| proof.epoch),
         Message::Here { epoch } => *epoch,
     }
 }

@@ -8,7 +8,7 @@
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::quorum::Byzantine;
-use quorumscope_core::replica::epoch::{Nonsense, Request};
+use quorumscope_core::replica::epoch::{InvalidChange, Request};
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
@@ -60,7 +60,7 @@ impl<P: Subject> World<P> {
 pub(crate) fn is_of_voters(change: &MembershipChange) -> Result<(), String> {
     let MembershipChange { add, observe, edge, demote, .. } = change;
     let is = add.is_empty() && observe.is_empty() && edge.is_empty() && demote.is_empty();
-    if is { Ok(()) } else { Err(Nonsense::VotersOnly.to_string()) }
+    if is { Ok(()) } else { Err(InvalidChange::VotersOnly.to_string()) }
 }
 
 /// Whether this client is the operator, which hears of its changes by what becomes of them.

@@ -224,7 +224,7 @@ fn why(refusal: ChangeRefusal) -> String {
         ChangeRefusal::Pending { index } => format!("the change at index {index} is not over; wait for it"),
         ChangeRefusal::NothingCommittedInTerm => "it has committed nothing in its term yet; try again".into(),
         ChangeRefusal::NotCaughtUp(node) => format!("{node} has not caught up; wait until it has"),
-        ChangeRefusal::Nonsense(reason) => reason.to_string(),
+        ChangeRefusal::Invalid(reason) => reason.to_string(),
     }
 }
 

@@ -26,7 +26,7 @@ pub struct Ed25519Signer {
 }
 
 impl Ed25519Signer {
-    /// A signer with this secret, which whoever calls has drawn and keeps.
+    /// A signer with this secret, which the caller has drawn and keeps.
     #[must_use]
     pub fn new(identity: Identity, secret: [u8; 32]) -> Self {
         Self { identity, key: SigningKey::from_bytes(&secret) }
@@ -78,7 +78,7 @@ pub enum KeyError {
     /// The identity has another key already.
     #[error("{0} is registered with another public key: an identity keeps its key")]
     Changed(Identity),
-    /// Somebody else has this key.
+    /// Another identity has this key.
     #[error("the public key of {0} is registered for {1}: each identity draws its own")]
     Shared(Identity, Identity),
 }
@@ -87,7 +87,7 @@ impl Ed25519Ring {
     /// Takes the key of an identity; once more is no error.
     ///
     /// # Errors
-    /// A key that is malformed or of small order, one that somebody else has (one signature would count as two
+    /// A key that is malformed or of small order, one that another node has (one signature would count as two
     /// voices), or another one than the identity has.
     pub fn register(&mut self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
         let decoded = Key::new(key).ok_or(KeyError::Malformed(identity))?;

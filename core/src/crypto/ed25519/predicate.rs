@@ -8,7 +8,7 @@
 //! A batch asks the same of a random combination of all equations:
 //! `[8]([Σzs]B − Σ[z]R − Σ[zk]A) = 0`. Where each holds, so does the sum; where
 //! one does not, the sum holds with a chance of 2⁻¹²⁸ a guess. The coefficients
-//! `z` come from a hash of the whole batch: whoever changes anything in it, in
+//! `z` come from a hash of the whole batch: an attacker who changes anything in it, in
 //! order to fit the coefficients, changes them all. No entropy is needed, and
 //! every machine computes the same. Nothing here is secret, so nothing runs in
 //! constant time.

@@ -11,7 +11,7 @@ use crate::entry::{Proposal, Tags};
 use crate::machine::{StateMachine, encode};
 use crate::types::{ClientId, LogIndex, RequestNumber};
 
-/// What stands in a command entry's payload.
+/// The content of a command entry's payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
     /// Opens the client's session; harmless where it is open already.
@@ -68,7 +68,7 @@ impl<'a> Head<'a> {
 
 /// The session that a command names, and the low-water mark that it carries; `None` where the payload is none.
 #[must_use]
-pub fn standing(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
+pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     match Head::read(payload)? {
         Head::Command { session, acknowledged, .. } => Some((session, acknowledged)),
         Head::Open | Head::Close => None,

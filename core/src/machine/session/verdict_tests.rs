@@ -5,7 +5,7 @@ use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::machine::cluster::{Cluster, Command, SLASHED};
 use crate::machine::kv::KeyValue;
 use crate::protocols::pbft::Subject;
-use crate::replica::evidence::{Offence, Signed, Word};
+use crate::replica::evidence::{Attestation, Offence, Signed};
 use crate::replica::request::client_of;
 use crate::replica::testing::TestSigner;
 use crate::types::{NodeId, Sequence, Term};
@@ -14,9 +14,10 @@ use crate::types::{NodeId, Sequence, Term};
 fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     let domain = Domain { cluster: 1, configuration: 0, instance: 4, family: Family::Pbft };
     let [one, other] = bytes.map(|byte| {
-        let word = Word::Commit(Subject { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
-        let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&word.statement(&domain));
-        Signed { word, signature }
+        let attestation =
+            Attestation::Commit(Subject { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
+        let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&attestation.statement(&domain));
+        Signed { attestation, signature }
     });
     Evidence::of(NodeId(culprit), &domain, one, Some(other)).expect("a contradiction")
 }
@@ -54,7 +55,7 @@ fn what_convicts_nobody_changes_nothing() {
     // Bytes that are no evidence, and evidence with bytes behind it.
     assert_eq!(decide(&mut sessions, 1, of_a_node(2), b"evidence"), SessionAnswer::Malformed);
     assert_eq!(decide(&mut sessions, 1, of_a_node(2), &[&sound[..], b"!"].concat()), SessionAnswer::Malformed);
-    // The two words in the other order: evidence has one form.
+    // The two attestations in the other order: evidence has one form.
     let bytes = two_commits(1, [1, 2]).encode();
     let mut turned = bytes.to_vec();
     let at = turned.windows(32).position(|window| window == [1; 32]).expect("the first value");

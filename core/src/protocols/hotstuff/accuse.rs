@@ -1,13 +1,13 @@
 //! What does a replica do about those who lie?
 //!
-//! It listens to what it has verified, and what convicts somebody is passed on and
+//! It listens to what it has verified, and what convicts a node is passed on and
 //! ordered like a request ([`evidence`](crate::replica::evidence)): each replica that holds it
 //! proposes it when its turn comes. A replica that is convicted keeps its vote
 //! and its turns: who is in the instance does not change within it, and a leader
-//! that does nothing costs a view, whoever it is.
+//! that does nothing costs a view, whichever node it is.
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use crate::replica::evidence::{Accuser, Signed, Word};
+use crate::replica::evidence::{Accuser, Attestation, Signed};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -18,7 +18,7 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Hears the words of a message, as far as they are verified: what is known already is not.
+    /// Hears the attestations of a message, as far as they are verified: what is known already is not.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         if !self.accuser.is_on() {
             return;
@@ -29,7 +29,7 @@ impl<R: Rules> HotStuff<R> {
             Message::TimeoutCertificate(proof) => proof.view >= self.view,
             Message::Timeout(timeout) if timeout.vote.as_ref().is_some_and(|vote| !self.wants_vote(vote)) => {
                 let rest = Message::Timeout(Box::new(Timeout { vote: None, ..(**timeout).clone() }));
-                return self.accuser.listen(0, |mut take| said_in_hotstuff(&rest, from, &mut take));
+                return self.accuser.listen(0, |mut take| attestations_in_hotstuff(&rest, from, &mut take));
             }
             Message::Timeout(_) => true,
             Message::Proposal(proposal) => {
@@ -47,7 +47,7 @@ impl<R: Rules> HotStuff<R> {
             | Message::Epoch(_) => false,
         };
         if is_verified {
-            self.accuser.listen(0, |mut take| said_in_hotstuff(message, from, &mut take));
+            self.accuser.listen(0, |mut take| attestations_in_hotstuff(message, from, &mut take));
         }
     }
 
@@ -63,28 +63,28 @@ impl<R: Rules> HotStuff<R> {
 
 /// Passes each attestation in a verified message to `take`, with its signer.
 /// A replica skips the verification of what it already knows: such a message must not come here.
-pub(crate) fn said_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
     let voted = |vote: &Vote| Signed {
-        word: Word::Vote(BlockId { view: vote.view, block: vote.block }),
+        attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
         signature: vote.signature,
     };
     match message {
         Message::Proposal(proposal) => {
             let block = BlockId { view: proposal.block.view(), block: proposal.block.hash() };
-            take(from, Signed { word: Word::Proposal(block), signature: proposal.signature });
-            said_in_certificate(proposal.block.justify(), take);
-            proposal.entered_by.iter().for_each(|proof| said_in_timeouts(proof, take));
+            take(from, Signed { attestation: Attestation::Proposal(block), signature: proposal.signature });
+            attestations_in_certificate(proposal.block.justify(), take);
+            proposal.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
         }
         Message::Vote(vote) => take(from, voted(vote)),
-        Message::Certificate(certificate) => said_in_certificate(certificate, take),
+        Message::Certificate(certificate) => attestations_in_certificate(certificate, take),
         Message::Timeout(timeout) => {
-            let word = Word::Timeout { view: timeout.view, high: timeout.high.view };
-            take(from, Signed { word, signature: timeout.signature });
-            said_in_certificate(&timeout.high, take);
-            timeout.entered_by.iter().for_each(|proof| said_in_timeouts(proof, take));
+            let attestation = Attestation::Timeout { view: timeout.view, high: timeout.high.view };
+            take(from, Signed { attestation, signature: timeout.signature });
+            attestations_in_certificate(&timeout.high, take);
+            timeout.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
             timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
         }
-        Message::TimeoutCertificate(proof) => said_in_timeouts(proof, take),
+        Message::TimeoutCertificate(proof) => attestations_in_timeouts(proof, take),
         // Blocks that were asked for are known by their hashes: nobody verifies what is in them.
         Message::Blocks(_)
         | Message::Fetch(_)
@@ -98,16 +98,19 @@ pub(crate) fn said_in_hotstuff(message: &Message, from: NodeId, take: &mut impl 
     }
 }
 
-fn said_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, Signed)) {
     let QuorumCertificate { view, block, certificate } = certificate;
     for (voter, signature) in certificate.signatures() {
-        let word = Word::Vote(BlockId { view: *view, block: *block });
-        take(*voter, Signed { word, signature: *signature });
+        let attestation = Attestation::Vote(BlockId { view: *view, block: *block });
+        take(*voter, Signed { attestation, signature: *signature });
     }
 }
 
-fn said_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, Signed)) {
     for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
-        take(*voter, Signed { word: Word::Timeout { view: proof.view, high: *high }, signature: *signature });
+        take(
+            *voter,
+            Signed { attestation: Attestation::Timeout { view: proof.view, high: *high }, signature: *signature },
+        );
     }
 }

@@ -3,7 +3,7 @@
 //! A batch, and the certificate of the block that it follows: its parent is
 //! whatever that certificate certifies, so that the two can never differ
 //! (HotStuff §4, Algorithm 1 "createLeaf"). Its hash covers everything, the signatures of
-//! the certificate included: whoever fetches a certified block by its hash needs
+//! the certificate included: a node that fetches a certified block by its hash needs
 //! to verify nothing in it.
 //!
 //! Read `message` next for certificates, `block_tree` for where blocks are kept.
@@ -18,7 +18,7 @@ use crate::replica::Batch;
 use crate::replica::signed::hotstuff::{Header, hash};
 use crate::types::Term;
 
-/// A block. Its hash is computed by whoever receives it.
+/// A block. The receiver computes its hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Block {

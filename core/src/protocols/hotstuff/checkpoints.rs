@@ -19,7 +19,7 @@ use crate::rules::Rules;
 use crate::snapshot::{Base, Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, NodeId, Sequence};
 
-/// Words for checkpoints that are further ahead of the stable one are not kept: whoever is so far behind is helped
+/// Words for checkpoints that are further ahead of the stable one are not kept: a node that is so far behind is helped
 /// with a proof.
 const AHEAD: u64 = 4;
 

@@ -14,7 +14,7 @@ use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
 use crate::types::{NodeId, Span};
 
-/// Settings as they stand in files, the same on all replicas.
+/// Settings as they are in files, the same on all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
@@ -78,7 +78,7 @@ pub struct Config<R = AllOn> {
     pub instance: u64,
     /// The voters, sorted, each once. They count at the first start: then a node's store says who they were.
     pub voters: Vec<NodeId>,
-    /// The state that it begins with, where that is not the empty one: proven to whoever starts it.
+    /// The state that it begins with, where that is not the empty one: proven to a node that starts it.
     pub root: Option<Arc<Root>>,
     /// Times and bounds.
     pub settings: Settings,

@@ -1,4 +1,4 @@
-//! What does HotStuff tell [`Epochs`](epoch::Epochs)? How it begins and ends stands in `instance`.
+//! What does HotStuff tell [`Epochs`](epoch::Epochs)? How it begins and ends is in `instance`.
 
 use std::sync::Arc;
 

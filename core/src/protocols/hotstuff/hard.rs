@@ -2,7 +2,7 @@
 //!
 //! Its promises, its highest certificate, what it has committed, and the blocks
 //! since the last stable checkpoint: of a certified block a quorum holds copies
-//! that survive, so that whoever lacks it finds it. A write carries what has
+//! that survive, so that a node that lacks it finds it. A write carries what has
 //! changed; [`Hard::absorb`] puts it to what is there.
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! How does a replica catch up where the blocks that it lacks are gone?
 //!
-//! Whoever is asked for blocks that it has no longer answers with the proof of
+//! A node that is asked for blocks that it has no longer answers with the proof of
 //! its checkpoint. The snapshot is fetched in parts (`replica::transfer`), written,
 //! and once it is durable it takes the place of the state; blocks after it are
 //! fetched as always. What clients had asked for may be executed in that state

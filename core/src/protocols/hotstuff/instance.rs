@@ -6,18 +6,18 @@
 //! of its three-chain have to follow all the same, so leaders that see it below
 //! propose empty ones (what comes after it only empties the pipe). Its state is made
 //! whatever the checkpoint interval, with the new members; and it is no
-//! checkpoint of this instance, for whoever took it for one would not know that
+//! checkpoint of this instance, for a node that took it for one would not know that
 //! it is the last. Whether a committed block is the end can be read from the
 //! block, so nothing is written about it.
 //!
 //! A replica that has ended takes no part in views any more. It holds the
 //! certificate that proves the end to anybody and says that again, after
-//! longer and longer pauses and to whoever still talks of views: one such
+//! longer and longer pauses and to a node that still talks of views: one such
 //! replica is enough to bring all the others here.
 //!
 //! **The beginning.** The block before all others has the hash of state and
 //! instance, its view is 0, and views count from there. Sequence numbers and log
-//! indexes go on, terms rise ([`Term::in_instance`]). Whoever has the state goes on from it at once.
+//! indexes go on, terms rise ([`Term::in_instance`]). A node that has the state goes on from it at once.
 //! Who has not is *held*: it votes, because a vote rests on blocks and not on
 //! the state, and it takes in no more blocks than a tree may hold; but it
 //! executes nothing until it has fetched the state, from those who have signed it or from the other
@@ -32,7 +32,7 @@ use crate::few;
 use crate::membership::Membership;
 use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
-use crate::replica::epoch::change::Nonsense;
+use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Span, Term};
 
@@ -73,7 +73,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Who votes after this block, where it is one that ends the instance.
-    pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(Nonsense)) -> Option<Membership> {
+    pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(InvalidChange)) -> Option<Membership> {
         self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
     }
 
@@ -88,7 +88,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Takes note of a committed block: it may be the end.
-    pub(super) fn look_for_end(&mut self, at: Committed, block: &Block, void: impl FnMut(Nonsense)) {
+    pub(super) fn look_for_end(&mut self, at: Committed, block: &Block, void: impl FnMut(InvalidChange)) {
         if self.end.is_none()
             && let Some(members) = self.changed_by(block, void)
         {

@@ -25,11 +25,11 @@ pub enum Message {
     Proposal(Arc<Proposal>),
     /// To the leader of the vote's own view.
     Vote(Vote),
-    /// A quorum's votes: to the leader of the next view, and to whoever lags behind.
+    /// A quorum's votes: to the leader of the next view, and to a node that lags behind.
     Certificate(Arc<QuorumCertificate>),
     /// A view has brought nothing in time: to all.
     Timeout(Box<Timeout>),
-    /// A quorum's timeouts, to whoever lags behind.
+    /// A quorum's timeouts, to a node that lags behind.
     TimeoutCertificate(Arc<TimeoutCertificate>),
     /// Asks for a certified block and its ancestors.
     Fetch(Fetch),
@@ -37,13 +37,13 @@ pub enum Message {
     Blocks(Vec<Arc<Block>>),
     /// What its sender's state is after so many batches.
     Checkpoint(Box<SignedCheckpoint>),
-    /// The proof of a checkpoint, to whoever needs blocks from before it.
+    /// The proof of a checkpoint, to a node that needs blocks from before it.
     Stable(Box<StableCheckpoint>),
     /// Asks for a part of the snapshot of a checkpoint.
     FetchChunk(FetchChunk),
     /// That part.
     Chunk(Chunk),
-    /// Proof that somebody has lied, for whoever has not heard of it.
+    /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
     /// What was said in a later epoch than the first ([`epoch`]); an instance never sees it.
     Later {
@@ -57,8 +57,8 @@ pub enum Message {
     Epoch(Box<epoch::Message>),
 }
 
-/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: whoever reads them
-/// does so in bounded depth.
+/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: a decoder reads
+/// them and does so in bounded depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {

@@ -214,7 +214,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
-            // Whoever has no vote orders nothing.
+            // A node that has no vote orders nothing.
             Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
             Input::Requests(bundles) => self.kernel.pool.take_in(now.mono, bundles, out),
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
@@ -326,7 +326,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// What every step ends with: what is durable counts, a leader proposes, timers run while something is wanted,
-    /// and the step's write goes out. For an executor that does everything at once more may follow from that.
+    /// and the step's write goes out. For an immediate executor more may follow from that.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {

@@ -196,8 +196,8 @@ impl<R: Rules> HotStuff<R> {
         self.count_timeout(now, from, timeout, out);
     }
 
-    /// Whether a repeated timeout is answered: an answer is a repetition for whoever gets it, and would be answered in
-    /// turn. A liar, or a network that doubles messages, made a storm of that.
+    /// Whether a repeated timeout is answered: an answer is a repetition for a node that gets it, and would be answered
+    /// in turn. A liar, or a network that doubles messages, made a storm of that.
     pub(super) fn may_answer(&mut self, now: Now, voter: NodeId) -> bool {
         let pause = self.config.settings.view_timeout;
         let may = self.pacemaker.answered.get(&voter).is_none_or(|last| now.mono >= *last + pause);
@@ -207,7 +207,7 @@ impl<R: Rules> HotStuff<R> {
         may
     }
 
-    /// Brings somebody who lags behind into the current view.
+    /// Brings a node that lags behind into the current view.
     fn help(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
         if high.view < self.newest.view {
             out.send(lagging, Message::Certificate(Arc::clone(&self.newest)), None);

@@ -7,7 +7,7 @@
 //! than its lock: then a quorum has seen no commit of what it is locked on.
 //!
 //! Deviation: a timeout counts as a vote in its view (DiemBFT v4, "Safety"), so that
-//! whoever has given a view up does not vote in it later.
+//! a node that has given a view up does not vote in it later.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! How does a certificate come about?
 //!
 //! A voter votes to the leader of the vote's own view (TRAPS: votes that go to
-//! the next leader are lost with it). Whoever has a quorum's votes for one block
+//! the next leader are lost with it). A node that has a quorum's votes for one block
 //! has its certificate; the leader sends it to the next one. Only the newest
 //! vote of each voter is kept: that bounds the memory, and nobody needs an older
 //! one.
@@ -58,7 +58,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Counts a verified vote, whoever it was sent to.
+    /// Counts a verified vote, whatever its recipient.
     pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, in_timeout: bool, out: &mut Effects) {
         let newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
         if !newer || !self.wants_vote(&vote) {

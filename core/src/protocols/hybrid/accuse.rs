@@ -3,7 +3,7 @@
 //! A replica listens to all that it has verified: of the two rounds, of the
 //! stop statements, of the opening and of PBFT, each in the domain of its
 //! instance. Evidence of a lie in this era makes the threat *critical*, ends the
-//! two rounds at whoever holds it, and is decided in PBFT: the lie was told in
+//! two rounds at a node that holds it, and is decided in PBFT: the lie was told in
 //! the rounds, and PBFT is where the cluster trusts itself to judge it. Until
 //! then nobody is calm.
 //!
@@ -23,8 +23,8 @@ use super::rounds::{self, Ack};
 use super::{Config, Effects, Hybrid, config};
 use crate::crypto::{Domain, Family};
 use crate::protocol::Input;
-use crate::protocols::pbft::said_in_pbft;
-use crate::replica::evidence::{Accuser, Conviction, Evidence, Signed, Word};
+use crate::protocols::pbft::attestations_in_pbft;
+use crate::replica::evidence::{Accuser, Attestation, Conviction, Evidence, Signed};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -45,24 +45,28 @@ fn domains<R: Rules>(config: &Config<R>, era: u64) -> [Domain; 3] {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Where the words of this era are said.
+    /// Where the attestations of this era are said.
     pub(super) fn domains(&self) -> [Domain; 3] {
         domains(&self.config, self.era)
     }
 
-    /// Hears the words of a message of this era: all of its signatures are verified.
+    /// Hears the attestations of a message of this era: all of its signatures are verified.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let (accuser, quorum) = (&mut self.accuser, &self.quorum);
         match message {
-            Message::Rounds(message) => accuser.listen(ROUNDS, |mut take| said_in_rounds(message, from, &mut take)),
-            Message::Stop(stop) => accuser.listen(ROUNDS, |mut take| said_in_stop(stop, &mut take)),
-            Message::Opening(message) => {
-                accuser.listen(OPENING, |mut take| said_in_pbft(message, from, quorum, &mut take));
+            Message::Rounds(message) => {
+                accuser.listen(ROUNDS, |mut take| attestations_in_rounds(message, from, &mut take))
             }
-            Message::Bft(message) => accuser.listen(BFT, |mut take| said_in_pbft(message, from, quorum, &mut take)),
+            Message::Stop(stop) => accuser.listen(ROUNDS, |mut take| attestations_in_stop(stop, &mut take)),
+            Message::Opening(message) => {
+                accuser.listen(OPENING, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
+            }
+            Message::Bft(message) => {
+                accuser.listen(BFT, |mut take| attestations_in_pbft(message, from, quorum, &mut take))
+            }
             Message::Alarms(_)
             | Message::Opened(_)
-            | Message::Where(_)
+            | Message::InPhase(_)
             | Message::Calm(_)
             | Message::Root(_)
             | Message::Evidence(_)
@@ -138,21 +142,21 @@ impl<R: Rules> Hybrid<R> {
 }
 
 /// Passes each attestation in a verified message to `take`, with its signer.
-pub(crate) fn said_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
     match message {
         rounds::Message::Append(append) => {
-            said_in_ack(from, &append.ack, take);
-            append.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
-            append.committed.iter().for_each(|committed| said_in_acks(&committed.acks, take));
+            attestations_in_ack(from, &append.ack, take);
+            append.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
+            append.committed.iter().for_each(|committed| attestations_in_acks(&committed.acks, take));
         }
-        rounds::Message::Ack(ack) => said_in_ack(from, ack, take),
-        rounds::Message::Vote(vote) => said_in_vote(vote, take),
-        rounds::Message::Lead(lead) => lead.votes.iter().for_each(|vote| said_in_vote(vote, take)),
-        rounds::Message::Decided(decided) => said_in_acks(&decided.committed.acks, take),
+        rounds::Message::Ack(ack) => attestations_in_ack(from, ack, take),
+        rounds::Message::Vote(vote) => attestations_in_vote(vote, take),
+        rounds::Message::Lead(lead) => lead.votes.iter().for_each(|vote| attestations_in_vote(vote, take)),
+        rounds::Message::Decided(decided) => attestations_in_acks(&decided.committed.acks, take),
         rounds::Message::Requests(_)
         | rounds::Message::Wishes(_)
         | rounds::Message::Checkpoint(_)
-        | rounds::Message::Standing(_)
+        | rounds::Message::StatusReport(_)
         | rounds::Message::Stable(_)
         | rounds::Message::FetchLinks { .. }
         | rounds::Message::Links(_)
@@ -162,24 +166,33 @@ pub(crate) fn said_in_rounds(message: &rounds::Message, from: NodeId, take: &mut
 }
 
 /// The same for a stop statement.
-pub(crate) fn said_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Signed)) {
     let stable = stop.stable_mark();
     let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);
-    let word = Word::Stopped { replica: stop.replica, stable, prepared };
-    take(stop.replica, Signed { word, signature: stop.signature });
-    stop.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
+    let attestation = Attestation::Stopped { replica: stop.replica, stable, prepared };
+    take(stop.replica, Signed { attestation, signature: stop.signature });
+    stop.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
 }
 
-fn said_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, Signed)) {
-    take(by, Signed { word: Word::Acknowledged { mark: ack.mark, named: ack.named }, signature: ack.signature });
+fn attestations_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, Signed)) {
+    take(
+        by,
+        Signed {
+            attestation: Attestation::Acknowledged { mark: ack.mark, named: ack.named },
+            signature: ack.signature,
+        },
+    );
 }
 
-fn said_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, Signed)) {
-    acks.iter().for_each(|(voter, ack)| said_in_ack(*voter, ack, take));
+fn attestations_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, Signed)) {
+    acks.iter().for_each(|(voter, ack)| attestations_in_ack(*voter, ack, take));
 }
 
-fn said_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, Signed)) {
     let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
-    take(vote.by, Signed { word: Word::VotedIn { term: vote.term, prepared }, signature: vote.signature });
-    vote.prepared.iter().for_each(|prepared| said_in_acks(&prepared.acks, take));
+    take(
+        vote.by,
+        Signed { attestation: Attestation::VotedIn { term: vote.term, prepared }, signature: vote.signature },
+    );
+    vote.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
 }

@@ -7,7 +7,7 @@
 //! **Eras and epochs.** In a domain the configuration is the epoch, and the instance
 //! is that of the era. Eras count on over epochs and are never used twice: an
 //! epoch begins with the era after the one in which the epoch before it ended,
-//! and which that was stands in the term of the state that it begins with. So
+//! and which that was is in the term of the state that it begins with. So
 //! terms, which have the instance in their upper half, rise over both.
 
 use std::sync::Arc;

@@ -121,7 +121,7 @@ impl<R: Rules> Instance for Hybrid<R> {
             | Message::Alarms(_)
             | Message::Stop(_)
             | Message::Opened(_)
-            | Message::Where(_)
+            | Message::InPhase(_)
             | Message::Calm(_)
             | Message::Root(_)
             | Message::Evidence(_)

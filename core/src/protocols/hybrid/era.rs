@@ -3,7 +3,7 @@
 //! An era is three instances: two rounds, the opening, PBFT. Its number is how
 //! often the cluster has returned to the rounds. From the second on an era begins
 //! with a checkpoint of its rounds that a quorum has signed when PBFT ended
-//! (`leave`). A replica that has the state goes on from it at once. Whoever has
+//! (`leave`). A replica that has the state goes on from it at once. A node that has
 //! not, because it slept or is slow, believes the same proof, or any later
 //! checkpoint of the era's rounds or its PBFT, all of which are of that era and of
 //! no other: it leaves whatever it was in for good, begins the era without a
@@ -68,7 +68,7 @@ impl<R: Rules> Hybrid<R> {
             | Message::Alarms(_)
             | Message::Stop(_)
             | Message::Opened(_)
-            | Message::Where(_)
+            | Message::InPhase(_)
             | Message::Calm(_)
             | Message::Root(_)
             | Message::Evidence(_)
@@ -81,7 +81,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Takes note of a proof. Whoever is about to get there by itself gets a little time for it.
+    /// Takes note of a proof. A node that is about to get there by itself gets a little time for it.
     pub(super) fn look_ahead(&mut self, now: Now, ahead: Ahead) {
         if self.next.as_ref().is_none_or(|known| known.rank() < ahead.rank()) {
             self.ask_at = self.ask_at.min(now.mono + self.config.settings.bft.retransmit);

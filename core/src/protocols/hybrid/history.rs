@@ -73,7 +73,7 @@ impl Stop {
 /// What a set of stop statements leads to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beginning {
-    /// The highest proven state: whoever lacks the links before it takes that.
+    /// The highest proven state: a node that lacks the links before it takes that.
     pub stable: Option<Arc<Stable>>,
     /// The highest certificate: the history that the next protocol goes on from. `None` where nothing was prepared.
     pub prepared: Option<Arc<Prepared>>,

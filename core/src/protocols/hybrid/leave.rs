@@ -7,7 +7,7 @@
 //! be alarmed without ending the rounds again at once, so f liars and one replica
 //! that nobody has troubled do not bring the others back into a threat. f liars
 //! alone can neither end PBFT nor keep it, unless they openly give cause for
-//! threat; then it is meant to go on, and whoever of them is convicted counts no
+//! threat; then it is meant to go on, and any of them that is convicted counts no
 //! more. A word says what was felt when it was said. It may be old when the
 //! others follow, and then the rounds are short; the dwell time doubles.
 //!
@@ -19,7 +19,7 @@
 //! and signs it as a checkpoint of the *next two rounds*, the chain hash made of
 //! the checkpoint itself; and never as one of PBFT, or a replica that takes the
 //! state from that would not know that it is the last. A quorum's words are at once the proof that PBFT has
-//! ended and the stable checkpoint that the rounds begin with: whoever sees them
+//! ended and the stable checkpoint that the rounds begin with: a node that sees them
 //! needs nothing of any instance before (`era`). That PBFT has ended is written
 //! with the execution of k, before anything follows from it.
 
@@ -176,7 +176,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// A replica's first word counts; whoever says more displaces nobody's.
+    /// A replica's first word counts; a node that says more displaces nobody's.
     pub(super) fn on_root(&mut self, now: Now, from: NodeId, said: (Sealed, Signature)) {
         let is_sound = said.0 == root(said.0.checkpoint, &self.config.domain(self.era + 1, 0, Family::Hybrid));
         match self.place_of(from) {

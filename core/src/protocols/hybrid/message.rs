@@ -60,20 +60,21 @@ pub enum Message {
     Opening(pbft::Message),
     /// Of PBFT.
     Bft(pbft::Message),
-    /// Threat levels of these are *high* or above: f+1 end the two rounds, whoever passes them on.
+    /// Threat levels of these are *high* or above: f+1 end the two rounds, no matter which peer passes them on.
     Alarms(Vec<(NodeId, Signature)>),
     /// A replica has stopped.
     Stop(Arc<Stop>),
     /// The decision on what PBFT begins with, with its proof.
     Opened(Box<pbft::Committed>),
-    /// How far the sender is: whoever is further helps.
-    Where(Phase),
-    /// These have been calm for the dwell time: a quorum ends PBFT, whoever passes them on.
+    /// The sender's phase. A peer in a later phase helps it catch up.
+    #[serde(rename = "Where")]
+    InPhase(Phase),
+    /// These have been calm for the dwell time: a quorum ends PBFT, no matter which peer passes them on.
     Calm(Vec<(NodeId, Signature)>),
     /// PBFT has ended at the sender with this state: the two rounds go on from what a quorum says. Signed as a
     /// checkpoint of theirs.
     Root(Box<(Sealed, Signature)>),
-    /// Proof that somebody has lied, for whoever has not heard of it.
+    /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
     /// What is said in an era after the first.
     Later {
@@ -97,8 +98,8 @@ pub enum Message {
 
 in_epochs!(Message::InEpoch, HardState);
 
-/// The same, of an era that is said elsewhere. Bytes with one era within another are no message: whoever reads them
-/// does so in bounded depth.
+/// The same, of an era that is said elsewhere. Bytes with one era within another are no message: a decoder reads them
+/// and does so in bounded depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {
@@ -108,7 +109,8 @@ enum Flat {
     Alarms(Vec<(NodeId, Signature)>),
     Stop(Arc<Stop>),
     Opened(Box<pbft::Committed>),
-    Where(Phase),
+    #[serde(rename = "Where")]
+    InPhase(Phase),
     Calm(Vec<(NodeId, Signature)>),
     Root(Box<(Sealed, Signature)>),
     Evidence(Arc<Evidence>),
@@ -151,12 +153,12 @@ mod tests {
     fn a_message_of_a_later_era_travels_and_one_within_another_does_not() {
         let later = |message| Message::Later { era: 3, message: Box::new(message) };
         let said = vec![(NodeId(2), Signature([7; 64]))];
-        for message in [Message::Alarms(said.clone()), Message::Where(Phase::Bft), Message::Calm(said)] {
+        for message in [Message::Alarms(said.clone()), Message::InPhase(Phase::Bft), Message::Calm(said)] {
             let bytes = postcard::to_allocvec(&later(message.clone())).expect("bytes");
             assert_eq!(postcard::from_bytes(&bytes), Ok(later(message)));
         }
         for era in [0, 3] {
-            let said = Message::Where(Phase::Bft);
+            let said = Message::InPhase(Phase::Bft);
             let said = if era == 0 { said } else { later(said) };
             let message = Message::InEpoch { epoch: 2, message: Box::new(said) };
             let bytes = postcard::to_allocvec(&message).expect("bytes");
@@ -166,7 +168,7 @@ mod tests {
             let nested = Message::InEpoch { epoch: 3, message: Box::new(message) };
             assert!(postcard::from_bytes::<Message>(&postcard::to_allocvec(&nested).expect("bytes")).is_err());
         }
-        let nested = postcard::to_allocvec(&later(later(Message::Where(Phase::Bft)))).expect("bytes");
+        let nested = postcard::to_allocvec(&later(later(Message::InPhase(Phase::Bft)))).expect("bytes");
         assert!(postcard::from_bytes::<Message>(&nested).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! How does a cluster run like Raft while nobody lies, and lose nothing that was proven once somebody does?
+//! How does a cluster run like Raft while nobody lies, and lose nothing that was proven once a node does?
 //!
 //! In calm it runs two pipelined rounds with a leader ([`rounds`]): few messages,
 //! and what is committed is proven. Once f+1 replicas feel threatened

@@ -36,7 +36,9 @@ impl<R: Rules> Hybrid<R> {
             Message::Rounds(message) => {
                 let asks = matches!(
                     message,
-                    rounds::Message::Standing(_) | rounds::Message::FetchLinks { .. } | rounds::Message::FetchChunk(_)
+                    rounds::Message::StatusReport(_)
+                        | rounds::Message::FetchLinks { .. }
+                        | rounds::Message::FetchChunk(_)
                 );
                 if asks || self.bft.is_none() {
                     self.step_rounds(now, Input::Receive { from, message }, out);
@@ -49,7 +51,7 @@ impl<R: Rules> Hybrid<R> {
             // primary goes on to the next request before anybody can tell it that the first one was all.
             Message::Opening(message) if self.is_of_statements(&message) => {}
             Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
-            // For whoever runs one epoch after another.
+            // For `Epochs`.
             Message::InEpoch { .. } | Message::Epoch(_) => {}
             Message::Bft(pbft::Message::Stable(stable)) if self.bft.is_none() => {
                 if stable.proof.is_proven(&self.quorum) {
@@ -60,7 +62,7 @@ impl<R: Rules> Hybrid<R> {
             Message::Alarms(alarms) => self.on_alarms(&alarms),
             Message::Stop(stop) => self.on_stop(&stop),
             Message::Opened(decided) => self.on_opened(now, *decided, out),
-            Message::Where(phase) => self.on_where(now, from, phase, out),
+            Message::InPhase(phase) => self.on_in_phase(now, from, phase, out),
             Message::Calm(words) => self.on_calm(&words),
             Message::Root(said) => self.on_root(now, from, *said),
             Message::Evidence(evidence) => self.on_evidence(now, from, evidence, out),

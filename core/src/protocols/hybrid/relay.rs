@@ -47,7 +47,7 @@ impl Tickets {
         self.ticket(self.issued)
     }
 
-    /// Whoever wrote before is no more: nobody is told.
+    /// Forgets the pending writes of parts that have ended.
     pub(super) fn forget(&mut self) {
         self.outstanding.clear();
     }

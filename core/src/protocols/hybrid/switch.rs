@@ -1,7 +1,7 @@
 //! How does the cluster go over to PBFT, and what does it take along?
 //!
 //! A replica whose threat level is *high* says so; f+1 of such alarms, or f+1
-//! that have stopped, one of them honest, stop whoever sees them. With a quorum
+//! that have stopped, one of them honest, stop a node that sees them. With a quorum
 //! of stop statements a replica asks for a decision: an instance of PBFT of its
 //! own, whose replicas prepare nothing but a quorum's stop statements at its
 //! first place, decides which of them count. From these everybody computes the
@@ -9,7 +9,7 @@
 //! what it lacks of it by hash, executes it, and begins PBFT behind it. Requests
 //! that wait are taken along.
 //!
-//! Whoever comes late is helped by anybody: alarms, statements, the decision and
+//! A node that comes late is helped by anybody: alarms, statements, the decision and
 //! states prove themselves. Read `leave` for the way back.
 
 use std::sync::Arc;
@@ -109,8 +109,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// f+1 feel threatened, or have stopped, or the rest is decided already, or somebody has lied in these rounds: one
-    /// piece of evidence is enough, and whoever gets it joins.
+    /// f+1 feel threatened, or have stopped, or the rest is decided already, or a node has lied in these rounds: one
+    /// piece of evidence is enough, and a node that gets it joins.
     fn should_stop(&self) -> bool {
         let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() } else { 1 };
         let count = |set: usize| u32::try_from(set).unwrap_or(u32::MAX) >= needed;
@@ -170,7 +170,7 @@ impl<R: Rules> Hybrid<R> {
         self.write_numbers(out);
     }
 
-    /// Somebody proves the decision.
+    /// A node proves the decision.
     pub(super) fn on_opened(&mut self, now: Now, decided: pbft::Committed, out: &mut Effects) {
         let subject = decided.decided.subject;
         let proven = subject.sequence == Sequence(1)
@@ -246,7 +246,7 @@ impl<R: Rules> Hybrid<R> {
         let waits = matches!(phase, Phase::Stopped | Phase::Opened) || self.is_leaving();
         self.asked_at = now.mono;
         self.ask_at = now.mono + if waits { settings.retransmit } else { settings.idle_status };
-        self.broadcast(&Message::Where(phase), None, out);
+        self.broadcast(&Message::InPhase(phase), None, out);
         let is_alarmed = self.alarms.iter().any(Option::is_some);
         if phase == Phase::Stopped || (phase == Phase::Rounds && is_alarmed) {
             self.say_alarms(out);
@@ -267,7 +267,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Helps one that is not as far.
-    pub(super) fn on_where(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
+    pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
         let (own, voters) = (self.phase(), self.quorum.voters().len());
         let pause = Span(self.config.settings.bft.retransmit.0 / 2);
         let Some(place) = self.place_of(from) else { return };
@@ -302,7 +302,7 @@ impl<R: Rules> Hybrid<R> {
             | pbft::Message::Checkpoint(_)
             | pbft::Message::ViewChange(_)
             | pbft::Message::NewView(_)
-            | pbft::Message::Standing(_)
+            | pbft::Message::StatusReport(_)
             | pbft::Message::Stable(_)
             | pbft::Message::FetchValues(_)
             | pbft::Message::FetchChunk(_)
@@ -330,7 +330,7 @@ impl<R: Rules> Hybrid<R> {
             | pbft::Message::Checkpoint(_)
             | pbft::Message::ViewChange(_)
             | pbft::Message::NewView(_)
-            | pbft::Message::Standing(_)
+            | pbft::Message::StatusReport(_)
             | pbft::Message::Stable(_)
             | pbft::Message::FetchValues(_)
             | pbft::Message::FetchChunk(_)

@@ -5,11 +5,11 @@
 //! leaks: one sign is forgotten after each so long, so that a bad link here and
 //! there adds up to nothing, and no count is remembered beyond the window. The
 //! level is that of the worst peer. A conviction is *critical* at once; terms in
-//! a row in which nothing happens are *high*, whoever's fault they are.
+//! a row in which nothing happens are *high*, whatever their cause.
 //!
 //! The way back is for the calm: a replica is calm once its level was below
 //! *high* for the dwell time, counted from when the level falls by the clock and
-//! not from when somebody looks. The dwell time doubles with each switch, so that
+//! not from when a node looks. The dwell time doubles with each switch, so that
 //! a liar that waits for the return gets fewer and fewer of them, up to a cap, so
 //! that the way back is never closed.
 //!
@@ -33,7 +33,7 @@ pub enum Level {
     Medium,
     /// Six and more, or nobody leads: time for BFT.
     High,
-    /// Somebody has lied: it is proven.
+    /// A node has lied: it is proven.
     Critical,
 }
 
@@ -141,7 +141,7 @@ impl Monitor {
         }
     }
 
-    /// Evidence has convicted somebody.
+    /// Evidence has convicted a node.
     pub fn convict(&mut self, now: Mono) {
         self.convicted = Some(now);
     }

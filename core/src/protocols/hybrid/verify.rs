@@ -50,7 +50,7 @@ impl<R: Rules> Hybrid<R> {
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
             // One within another is handed in by nobody: it is a sign.
-            Message::Where(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
+            Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
         }
     }
 
@@ -89,7 +89,7 @@ fn bundles(message: &pbft::Message) -> &[Arc<Bundle>] {
         | pbft::Message::Checkpoint(_)
         | pbft::Message::ViewChange(_)
         | pbft::Message::NewView(_)
-        | pbft::Message::Standing(_)
+        | pbft::Message::StatusReport(_)
         | pbft::Message::Stable(_)
         | pbft::Message::FetchValues(_)
         | pbft::Message::FetchChunk(_)

@@ -1,13 +1,13 @@
 //! What does a replica do about those who lie?
 //!
-//! It listens to what it has verified, and what convicts somebody is passed on and
+//! It listens to what it has verified, and what convicts a node is passed on and
 //! ordered like a request ([`evidence`](crate::replica::evidence)). A replica that is convicted keeps
 //! its vote and its turns: who is in the instance does not change within it, and
 //! a primary that does nothing is left as every other one is.
 
 use super::{Assigned, Config, Effects, Message, NewView, Pbft, Subject, ViewChange};
 use crate::quorum::Byzantine;
-use crate::replica::evidence::{Accuser, Begun, Known, Left, Signed, Word};
+use crate::replica::evidence::{Accuser, Attestation, NewViewSummary, PreparedState, Signed, ViewChangeSummary};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -18,10 +18,10 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Hears the words of a message that is verified.
+    /// Hears the attestations of a message that is verified.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let quorum = &self.quorum;
-        self.accuser.listen(0, |mut take| said_in_pbft(message, from, quorum, &mut take));
+        self.accuser.listen(0, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
     }
 
     /// Passes evidence on and asks for its decision, where it is time.
@@ -35,30 +35,38 @@ impl<R: Rules> Pbft<R> {
 }
 
 /// Passes each attestation in a verified message to `take`, with its signer.
-pub(crate) fn said_in_pbft(message: &Message, from: NodeId, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_pbft(
+    message: &Message,
+    from: NodeId,
+    quorum: &Byzantine,
+    take: &mut impl FnMut(NodeId, Signed),
+) {
     match message {
         Message::PrePrepare(said) => {
             if let Some(primary) = quorum.in_turn(said.view) {
-                take(primary, Signed { word: Word::PrePrepare(said.subject()), signature: said.signature });
+                take(
+                    primary,
+                    Signed { attestation: Attestation::PrePrepare(said.subject()), signature: said.signature },
+                );
             }
         }
         Message::Prepare(vote) => {
-            take(from, Signed { word: Word::Prepare(vote.subject), signature: vote.signature });
+            take(from, Signed { attestation: Attestation::Prepare(vote.subject), signature: vote.signature });
         }
         Message::Commit(vote) => {
-            take(from, Signed { word: Word::Commit(vote.subject), signature: vote.signature });
+            take(from, Signed { attestation: Attestation::Commit(vote.subject), signature: vote.signature });
         }
-        Message::ViewChange(change) => said_in_view_change(change, quorum, take),
-        Message::NewView(new_view) => said_in_new_view(new_view, quorum, take),
+        Message::ViewChange(change) => attestations_in_view_change(change, quorum, take),
+        Message::NewView(new_view) => attestations_in_new_view(new_view, quorum, take),
         Message::Committed(committed) => {
             let decided = &committed.decided;
             for (voter, signature) in decided.certificate.signatures() {
-                take(*voter, Signed { word: Word::Commit(decided.subject), signature: *signature });
+                take(*voter, Signed { attestation: Attestation::Commit(decided.subject), signature: *signature });
             }
         }
         Message::Requests(_)
         | Message::Checkpoint(_)
-        | Message::Standing(_)
+        | Message::StatusReport(_)
         | Message::Stable(_)
         | Message::FetchValues(_)
         | Message::Body(..)
@@ -70,30 +78,37 @@ pub(crate) fn said_in_pbft(message: &Message, from: NodeId, quorum: &Byzantine, 
     }
 }
 
-fn said_in_view_change(change: &ViewChange, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
-    let left = Left { view: change.view, replica: change.replica, known: Known::of(change) };
-    take(change.replica, Signed { word: Word::ViewChange(Box::new(left)), signature: change.signature });
+fn attestations_in_view_change(change: &ViewChange, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+    let left = ViewChangeSummary { view: change.view, replica: change.replica, known: PreparedState::of(change) };
+    take(change.replica, Signed { attestation: Attestation::ViewChange(Box::new(left)), signature: change.signature });
     for prepared in &change.prepared {
         let primary = quorum.in_turn(prepared.subject.view);
         for (voter, signature) in prepared.certificate.signatures() {
             let is_primary = Some(*voter) == primary;
-            let word = if is_primary { Word::PrePrepare(prepared.subject) } else { Word::Prepare(prepared.subject) };
-            take(*voter, Signed { word, signature: *signature });
+            let attestation = if is_primary {
+                Attestation::PrePrepare(prepared.subject)
+            } else {
+                Attestation::Prepare(prepared.subject)
+            };
+            take(*voter, Signed { attestation, signature: *signature });
         }
     }
 }
 
-fn said_in_new_view(new_view: &NewView, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_new_view(new_view: &NewView, quorum: &Byzantine, take: &mut impl FnMut(NodeId, Signed)) {
     let Some(primary) = quorum.in_turn(new_view.view) else { return };
     let NewView { view, pre_prepares, view_changes, signature } = new_view;
-    let began = Word::Began { view: *view, content: new_view.content() };
-    take(primary, Signed { word: began, signature: *signature });
-    take(primary, Signed { word: Word::NewView(Box::new(Begun::of(new_view))), signature: *signature });
+    let began = Attestation::Began { view: *view, content: new_view.content() };
+    take(primary, Signed { attestation: began, signature: *signature });
+    take(
+        primary,
+        Signed { attestation: Attestation::NewView(Box::new(NewViewSummary::of(new_view))), signature: *signature },
+    );
     for Assigned { sequence, hash, signature } in pre_prepares {
         let subject = Subject { view: *view, sequence: *sequence, hash: *hash };
-        take(primary, Signed { word: Word::PrePrepare(subject), signature: *signature });
+        take(primary, Signed { attestation: Attestation::PrePrepare(subject), signature: *signature });
     }
     for change in view_changes {
-        said_in_view_change(change, quorum, take);
+        attestations_in_view_change(change, quorum, take);
     }
 }

@@ -1,6 +1,6 @@
 //! How does a replica get what it has missed?
 //!
-//! Whoever waits for something says where it stands ([`Standing`]), now and
+//! A waiting replica reports its progress ([`StatusReport`]), now and
 //! then; its peers answer with exactly what is missing there: the new view, view
 //! changes, pre-prepares, their own prepares and commits, committed batches with
 //! proof, the proof of a checkpoint, and where that is all that is left, the
@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored};
-use super::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, Standing, Vote};
+use super::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 use super::{Effects, Pbft, Prepared};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
@@ -50,7 +50,7 @@ impl<R: Rules> Pbft<R> {
             prepared: slot.is_prepared_in(self.view),
             decided: slot.hard.decided.is_some(),
         };
-        let standing = Standing {
+        let report = StatusReport {
             view: self.view,
             changing: self.changing,
             stable: self.low(),
@@ -58,7 +58,7 @@ impl<R: Rules> Pbft<R> {
             round: self.timers.rounds,
             stages: self.slots.following(self.executed).take(PER_ANSWER).map(stage).collect(),
         };
-        self.broadcast(&Message::Standing(Box::new(standing)), None, out);
+        self.broadcast(&Message::StatusReport(Box::new(report)), None, out);
         if self.changing {
             if let Some(change) = self.view_changes.by(self.kernel.id, self.view).cloned() {
                 self.broadcast(&Message::ViewChange(change), self.kernel.persist.promise(), out);
@@ -135,15 +135,15 @@ impl<R: Rules> Pbft<R> {
         Span(self.config.settings.retransmit.0 / 2)
     }
 
-    pub(super) fn on_standing(&mut self, now: Now, from: NodeId, standing: &Standing, out: &mut Effects) {
-        let Standing { view, changing, stable, executed, .. } = *standing;
+    pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
+        let StatusReport { view, changing, stable, executed, .. } = *report;
         if executed >= Sequence::MAX {
             return self.ignore(from, Ignored::Malformed, out);
         }
         if executed > self.executed || view > self.view || stable > self.low() {
             self.timers.hurry(now);
         }
-        if !self.answers(now, from, standing.round) {
+        if !self.answers(now, from, report.round) {
             return self.ignore(from, Ignored::NotNeeded, out);
         }
         if view < self.view || (view == self.view && changing) {
@@ -161,19 +161,19 @@ impl<R: Rules> Pbft<R> {
             out.send(from, Message::Stable(Box::new(Stable { proof, gone })), None);
         }
         let active = view == self.view && !changing && !self.changing;
-        self.send_missing(from, standing, active, out);
+        self.send_missing(from, report, active, out);
     }
 
     /// Sends what a peer lacks of each sequence number after those that it has executed.
-    fn send_missing(&self, to: NodeId, standing: &Standing, active: bool, out: &mut Effects) {
+    fn send_missing(&self, to: NodeId, report: &StatusReport, active: bool, out: &mut Effects) {
         let Some(place) = self.place_of(self.kernel.id) else { return };
         let after = self.kernel.persist.promise();
         let mut bytes = 0;
-        let first = standing.executed;
+        let first = report.executed;
         let row = self.slots.following(first).take(PER_ANSWER);
         for (sequence, slot) in row {
             let at = usize::try_from(sequence.0 - first.0 - 1).unwrap_or(usize::MAX);
-            let stage = standing.stages.get(at).copied().unwrap_or_default();
+            let stage = report.stages.get(at).copied().unwrap_or_default();
             if bytes > u64::from(self.config.settings.max_batch_bytes) {
                 return;
             }

@@ -41,8 +41,8 @@ impl<R: Rules> Pbft<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         self.snapshots.pending.push(made);
-        // Where it ends no checkpoint is proven in this instance: whoever took the state from that, without the value,
-        // would not know that it is the last, and would execute what is void.
+        // Where it ends no checkpoint is proven in this instance: a node that took the state from that, without the
+        // value, would not know that it is the last, and would execute what is void.
         let is_last = self.ended == Some(sequence) && (self.is_over() || self.successors.is_some());
         let Some(signer) = self.kernel.signer.as_ref().filter(|_| self.snapshots.is_checkpoint(sequence) && !is_last)
         else {

@@ -36,9 +36,9 @@ pub struct Settings {
     /// How long a request may wait before its replica asks for another view, and what that time grows to at the most:
     /// it doubles with each consecutive view change (§4.5.2).
     pub request_timeout: (Span, Span),
-    /// Whoever waits for something for so long asks for what is missing, and again.
+    /// A waiting replica asks for what it lacks at this interval.
     pub retransmit: Span,
-    /// Whoever waits for nothing says so often where it stands.
+    /// An idle replica reports its progress at this interval.
     pub idle_status: Span,
     /// Which log times are believed.
     pub tolerance: Tolerance,
@@ -87,7 +87,7 @@ impl Settings {
     /// Refuses settings that cannot work.
     ///
     /// # Errors
-    /// The first combination that makes no sense.
+    /// The first combination that is invalid.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.voters.is_empty() {
             return Err(ConfigError::NoVoters);

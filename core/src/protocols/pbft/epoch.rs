@@ -1,6 +1,6 @@
 //! How does PBFT serve as one epoch of a cluster whose voters change?
 //!
-//! It ends at the batch with the first change of members that makes sense; what
+//! It ends at the batch with the first change of members that is valid; what
 //! else is in that batch is executed, and nothing behind it. It begins behind a
 //! root, which is its stable checkpoint: with the state, or without, and then it
 //! is like any replica that knows a proof and has fetched nothing yet. Read
@@ -110,7 +110,7 @@ impl<R: Rules> Instance for Pbft<R> {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Takes note of the first change of members that makes sense: the epoch ends with this batch.
+    /// Takes note of the first change of members that is valid: the epoch ends with this batch.
     pub(super) fn look_for_change(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
         let (epoch, by_anybody) = (self.kernel.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
         let void = |reason| out.note(|| Event::ChangeVoid { reason }.into());

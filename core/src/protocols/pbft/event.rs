@@ -46,7 +46,7 @@ pub enum Event {
         view: Term,
         /// Which number.
         sequence: Sequence,
-        /// What stands there.
+        /// The content.
         hash: Hash256,
     },
     /// A backup refused a pre-prepare (§4.2).

@@ -3,7 +3,7 @@
 //! How one instance begins behind a log that another one has made, what it has
 //! decided with which proof, and how it ends: the instance that runs inside says
 //! which values end it. Nothing is executed after the first of them; what is
-//! ordered there is void, and what waits is handed to whoever comes next. The
+//! ordered there is void, and what waits is handed to its next user. The
 //! state at that place is made whatever the checkpoint interval.
 
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! What do replicas say to each other, and what of it do they sign?
 //!
-//! The messages of PBFT §4.2–§4.4. Each is signed by whoever says it (BFT-PK),
+//! The messages of PBFT §4.2–§4.4. Each is signed by its sender (BFT-PK),
 //! so that it proves something also inside of another message. What is signed
-//! of a batch is the hash of its [`Value`] (`value`); bodies travel with the pre-prepare
+//! of a batch is the hash of its [`Value`]; bodies travel with the pre-prepare
 //! and on request. Questions and their answers promise nothing and are not
 //! signed: what they carry is.
 //!
@@ -46,7 +46,7 @@ impl PrePrepare {
 pub struct Vote {
     /// What it is about.
     pub subject: Subject,
-    /// Of whoever sends it.
+    /// The sender's signature.
     pub signature: Signature,
 }
 
@@ -59,7 +59,7 @@ pub struct Decided {
     pub certificate: Certificate,
 }
 
-/// A value with the proof that it is committed, for whoever has missed it.
+/// A value with the proof that it is committed, for a node that has missed it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
     /// The value.
@@ -79,9 +79,9 @@ pub struct Stage {
     pub decided: bool,
 }
 
-/// Where a replica stands: whoever knows more sends it.
+/// A replica's progress. A peer that is ahead answers with what the replica lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Standing {
+pub struct StatusReport {
     /// Its view.
     pub view: Term,
     /// Whether it waits for the new view's beginning.
@@ -96,7 +96,7 @@ pub struct Standing {
     pub stages: Vec<Stage>,
 }
 
-/// A proof of a checkpoint for whoever has fallen behind.
+/// A proof of a checkpoint for a node that has fallen behind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stable {
     /// The proof.
@@ -133,7 +133,8 @@ pub enum Message {
     /// §4.4.
     NewView(Arc<NewView>),
     /// Asks for whatever is missing.
-    Standing(Box<Standing>),
+    #[serde(rename = "Standing")]
+    StatusReport(Box<StatusReport>),
     /// Answers it.
     Committed(Box<Committed>),
     /// Answers it.
@@ -146,7 +147,7 @@ pub enum Message {
     FetchChunk(FetchChunk),
     /// A part of a snapshot.
     Chunk(Box<Chunk>),
-    /// Proof that somebody has lied, for whoever has not heard of it.
+    /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
     /// Of a later epoch than the first; nothing is within that again. For [`epoch`](crate::replica::epoch), as the next.
     Later {
@@ -160,8 +161,8 @@ pub enum Message {
     Epoch(Box<epoch::Message>),
 }
 
-/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: whoever reads them
-/// does so in bounded depth.
+/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: a decoder reads
+/// them and does so in bounded depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {
@@ -172,7 +173,8 @@ enum Flat {
     Checkpoint(Box<(Checkpoint, Signature)>),
     ViewChange(Arc<ViewChange>),
     NewView(Arc<NewView>),
-    Standing(Box<Standing>),
+    #[serde(rename = "Standing")]
+    StatusReport(Box<StatusReport>),
     Committed(Box<Committed>),
     Stable(Box<Stable>),
     FetchValues(Vec<(Sequence, Hash256)>),
@@ -213,8 +215,8 @@ impl Message {
             Self::Stable(stable) => stable.proof.claims(domain, claims),
             Self::Body(_, value) => value.batch().claims(domain.cluster, claims),
             Self::Evidence(evidence) => claims.extend(evidence.claims(domain.cluster)),
-            // The last two are handed in by nobody: whoever runs one epoch after another looks into them.
-            Self::Standing(_)
+            // An instance never receives the last two: `Epochs` looks into them.
+            Self::StatusReport(_)
             | Self::FetchValues(_)
             | Self::FetchChunk(_)
             | Self::Chunk(_)

@@ -18,8 +18,8 @@
 //!   proposed first, which is the term of its entries at all replicas;
 //! * pre-prepares are accepted in the order of their numbers, because the log
 //!   time of each is judged by the one before it;
-//! * batches that are committed travel with their proof to whoever missed them,
-//!   and a state that a quorum has proven to whoever fell far behind;
+//! * batches that are committed travel with their proof to a node that missed them,
+//!   and a state that a quorum has proven to a node that fell far behind;
 //! * no reads beside the log: f+1 slow replicas and f liars can agree on a stale
 //!   answer (§5.1.3 needs a quorum; it is left out).
 //!
@@ -55,12 +55,12 @@ mod view_change;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub(crate) use accuse::said_in_pbft;
+pub(crate) use accuse::attestations_in_pbft;
 pub use config::{Config, ConfigError, Epoch, Settings};
 pub use event::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
 pub use hard::{HardSlot, HardState};
 pub use inner::Ending;
-pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, Standing, Vote};
+pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 pub use status::{Phase, Replica, SlotStatus};
 
 pub use crate::replica::signed::pbft::{Assigned, Follows, NewView, Prepared, Subject, Value, ViewChange, follows};
@@ -310,7 +310,7 @@ impl<R: Rules> Pbft<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// What every step ends with. For an executor that does everything at once more may follow from that.
+    /// What every step ends with. For an immediate executor more may follow from that.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {

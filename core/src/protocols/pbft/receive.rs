@@ -58,7 +58,7 @@ impl<R: Rules> Pbft<R> {
             Message::Checkpoint(said) => self.on_checkpoint(now, from, said.0, said.1, out),
             Message::ViewChange(change) => self.on_view_change(now, from, &change, out),
             Message::NewView(new_view) => self.on_new_view(now, from, &new_view, out),
-            Message::Standing(standing) => self.on_standing(now, from, &standing, out),
+            Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
             Message::Committed(committed) => self.on_committed(from, &committed, out),
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
             Message::FetchValues(wanted) => self.on_fetch_values(now, from, &wanted, out),
@@ -105,7 +105,7 @@ impl<R: Rules> Pbft<R> {
             }
             Message::Evidence(evidence) => self.accuser.is_moot(evidence),
             Message::Requests(_)
-            | Message::Standing(_)
+            | Message::StatusReport(_)
             | Message::FetchValues(_)
             | Message::Body(..)
             | Message::FetchChunk(_)

@@ -91,8 +91,8 @@ impl Slot {
         self.hard.value(self.hard.decided.as_ref()?.subject.hash)
     }
 
-    /// Keeps a pre-prepare whose turn has not come. That of the present view counts, or else that of the next one: whoever
-    /// will be primary later cannot displace it.
+    /// Keeps a pre-prepare whose turn has not come. That of the present view counts, or else that of the next one: a
+    /// node that will be primary later cannot displace it.
     pub(super) fn keep_early(&mut self, pre_prepare: PrePrepare, present: Term) {
         let counts_less = |early: &PrePrepare| early.view < present || early.view > pre_prepare.view;
         if self.early.as_deref().is_none_or(counts_less) {

@@ -42,7 +42,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whoever begins an epoch without its state fetches that: it knows the proof, and who has signed it.
+    /// A node that begins an epoch without its state fetches that: it knows the proof, and who has signed it.
     fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.config.root().cloned() else { return };
         let lacks = self.held && self.stable.as_ref() == Some(&root.stable);

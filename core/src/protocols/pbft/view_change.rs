@@ -1,6 +1,6 @@
 //! What does a new view begin with, and how does a replica get there?
 //!
-//! PBFT §4.4 with signatures. Whoever leaves a view says what was prepared; the
+//! PBFT §4.4 with signatures. A node that leaves a view says what was prepared; the
 //! next primary collects a quorum of such words and orders again what follows
 //! from them. What follows is computed by one pure function, [`follows`], by the
 //! primary and by everybody who checks it: a value that may be committed
@@ -124,8 +124,8 @@ impl<R: Rules> Pbft<R> {
         let count = self.quorum.distinct(self.view_changes.of(self.view).map(|change| change.replica));
         let needed = self.quorum.needed();
         out.note(|| Event::ViewChangeCounted { view, from, count, needed }.into());
-        // Whoever asks for a later view has asked for this one, or does not want it any more: the timer runs for them
-        // too, or replicas that are one view apart would wait for each other for ever.
+        // A node that asks for a later view has asked for this one, or does not want it any more: the timer runs for
+        // them too, or replicas that are one view apart would wait for each other for ever.
         let at_least = self.view_changes.iter().filter(|change| change.view >= self.view);
         let patient = self.quorum.is_quorum(at_least.map(|change| change.replica));
         if self.changing && patient && self.timers.request.is_none() {

@@ -48,7 +48,7 @@ pub struct Config<R = AllOn> {
     pub drift_bound_ppm: u32,
     /// Zones in the order in which their nodes are to lead; who is in none comes last. Empty: nobody is preferred.
     pub leader_zones: Vec<Vec<NodeId>>,
-    /// Which zone a node stands in, sorted by node. A learner, an observer or an edge in another zone than the leader
+    /// Which zone a node is in, sorted by node. A learner, an observer or an edge in another zone than the leader
     /// is fed by a voter of its own zone, where there is one. Nothing is fed by others where nothing is said.
     #[serde(default)]
     pub zones: Vec<(NodeId, u32)>,

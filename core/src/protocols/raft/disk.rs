@@ -13,7 +13,7 @@
 //!   campaign, and grants no pre-vote: its vote would never leave.
 //!
 //! What follows from comparing with the others' commits:
-//! * a lone voter, one of two, and whoever else is needed for each quorum lead on:
+//! * a lone voter, one of two, and any other node that is needed for each quorum lead on:
 //!   nobody could commit without them;
 //! * where all disks are slow, all commits are, and nobody hands over for that;
 //! * a disk that hangs while nothing is written is not found out, and harms nobody.

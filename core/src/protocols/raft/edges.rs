@@ -16,11 +16,12 @@
 //!   and applied: an edge whose joining is never committed keeps what it had;
 //! * a store with holes never becomes whole again: it takes no whole log and no
 //!   whole snapshot. Who is to vote after that joins under a new name with an empty
-//!   store. So no entry without a body ever stands in the log of a voter.
+//!   store. So no entry without a body ever is in the log of a voter.
 //!
 //! Bounded: one projection is made at a time; other edges ask again.
 //!
-//! Left out: incremental projections. Bodies are left out by whoever sends them, the leader or a feeder (`feeders`).
+//! Left out: incremental projections. Bodies are left out by a node that sends them, the leader or a feeder
+//! (`feeders`).
 
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ use crate::types::{Digest, LogIndex, NodeId, Now};
 #[derive(Clone, Debug)]
 pub(super) struct Projecting {
     edge: Arc<Edge>,
-    /// What stands at the index that was asked for; the digest comes with the bytes.
+    /// What is at the index that was asked for; the digest comes with the bytes.
     meta: SnapshotMeta,
 }
 

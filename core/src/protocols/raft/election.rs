@@ -7,9 +7,9 @@
 //! The only functions that assign the role are the `become_…` here.
 
 use super::lease::Rounds;
-use super::ledger::Ledger;
 use super::message::{Message, RequestVote, RequestVoteReply};
 use super::observers::Observers;
+use super::pending_bytes::PendingBytes;
 use super::reads::LeaderReads;
 use super::role::{Heard, Leader, Role, Votes};
 use super::{Effects, Event, FollowerReason, IgnoreReason, Raft, Refusal, TimerReason};
@@ -125,7 +125,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         });
         self.unsettled = true;
         // What older leaders left uncommitted waits for this one: it is counted anew.
-        let mut uncommitted = Ledger::default();
+        let mut uncommitted = PendingBytes::default();
         uncommitted.add(self.log.last_index(), self.log.bytes_after(self.commit_index));
         self.role = Role::Leader(Box::new(Leader {
             observers: Observers::among(&progress),

@@ -176,7 +176,7 @@ pub enum Event {
     },
     /// Another configuration acts: it was appended, or what stood after it was cut off (thesis §4.1).
     MembershipActs {
-        /// Where it stands in the log.
+        /// Its log index.
         index: LogIndex,
         /// Who belongs to the cluster.
         members: Box<Membership>,
@@ -421,19 +421,19 @@ pub enum Event {
     },
     /// A leader has appended the change of members that it was asked for.
     ChangeAccepted {
-        /// Where it stands.
+        /// Its position.
         index: LogIndex,
         /// The members from there on.
         members: Box<Membership>,
     },
     /// What became of a change of members that this node had accepted as the leader.
     ChangeOver {
-        /// Where it stood.
+        /// Its former position.
         index: LogIndex,
         /// What became of it.
         fate: ChangeFate,
     },
-    /// Somebody leads after this node began to hand leadership over.
+    /// A leader is known after this node began to hand leadership over.
     TransferOver {
         /// Who was to lead.
         to: NodeId,

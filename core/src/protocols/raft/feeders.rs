@@ -5,7 +5,7 @@
 //! entry crosses the border once. The leader goes on to know who has what: it
 //! decides what is sent next, tells the feeder by an order without entries, and the
 //! answer comes to the leader itself. So matches, conflicts, windows and promotion
-//! (`raft.promote-caught-up`) are the same whoever feeds.
+//! (`raft.promote-caught-up`) are the same with any feeder.
 //!
 //! * A feeder sends committed entries only, and of its own log: it must hold the
 //!   last one of the order, index and term, so that its log equals the leader's up

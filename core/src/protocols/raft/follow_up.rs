@@ -60,7 +60,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// For an executor that does everything at once: what the step has written and applied is done. Returns whether
+    /// For an immediate executor: what the step has written and applied is done. Returns whether
     /// something follows from it that only another look finds.
     #[inline]
     fn count_as_done(&mut self, now: Now, is_durable: bool, out: &mut Effects) -> bool {

@@ -43,7 +43,7 @@ pub(super) struct Rounds {
     confirmed: u64,
     /// Rounds after that one, and when they were sent.
     outstanding: VecDeque<(u64, Mono)>,
-    /// Who has answered, sorted by node; whoever is missing has not yet.
+    /// Who has answered, sorted by node; a node that is missing has not yet.
     contacts: SmallVec<[Contact; 8]>,
     lease_from: Option<Mono>,
     lease_given_up: bool,
@@ -121,7 +121,7 @@ impl Rounds {
         self.position_of(node).ok().and_then(|position| self.contacts.get(position))
     }
 
-    /// When a peer last answered; whoever never did counts from the beginning.
+    /// When a peer last answered; a node that never did counts from the beginning.
     pub(super) fn heard(&self, node: NodeId) -> Mono {
         self.contact(node).map_or(self.since, |contact| contact.heard)
     }

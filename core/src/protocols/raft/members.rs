@@ -1,10 +1,10 @@
 //! Who belongs to the cluster, and how does that change?
 //!
 //! Joint consensus after Raft paper §6 and Ongaro's thesis (§4.3). A
-//! configuration acts as soon as it stands in a node's log, committed or not
+//! configuration acts as soon as it is in a node's log, committed or not
 //! (thesis §4.1): elections and commits on both sides of a change then need the
 //! same half. Every change of voters goes through a joint configuration; once
-//! that is committed the leader appends the one that follows it, and whoever
+//! that is committed the leader appends the one that follows it, and a node that
 //! leads then does, so that no cluster stays joint for ever.
 //!
 //! A leader that is no voter any more goes on until its removal is committed,
@@ -198,7 +198,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if self.log.term_at(self.commit_index) != Some(self.hard.current_term) && self.on(Rule::ChangeAfterOwnCommit) {
             return Err(ChangeRefusal::NothingCommittedInTerm);
         }
-        let next = current.after(change).map_err(ChangeRefusal::Nonsense)?;
+        let next = current.after(change).map_err(ChangeRefusal::Invalid)?;
         let far = |node: &&NodeId| !leader.progress.iter().any(|other| other.node == **node && self.is_near(other));
         if let Some(behind) = change.promote.iter().find(far).filter(|_| self.on(Rule::PromoteCaughtUp)) {
             return Err(ChangeRefusal::NotCaughtUp(*behind));

@@ -131,7 +131,7 @@ pub struct FeedEdge {
     pub append: AppendEntries,
 }
 
-/// A leader asks a voter to send entries of its own log to somebody in its zone.
+/// A leader asks a voter to send entries of its own log to a node in its zone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Relay {
     /// To whom.

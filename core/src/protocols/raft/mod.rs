@@ -21,7 +21,7 @@
 //! * a node applies no further than its own log is durable;
 //! * a node whose store is lost stays silent: what it once promised is unknown.
 //!
-//! * a configuration acts as soon as it stands in the log (thesis §4.1), and every
+//! * a configuration acts as soon as it is in the log (thesis §4.1), and every
 //!   change of voters is joint (§6).
 //!
 //! Read `election` next, then `propose`, `replication` (the leader's part) and
@@ -38,11 +38,11 @@ mod event;
 mod feeders;
 mod follow_up;
 mod lease;
-mod ledger;
 mod members;
 mod message;
 mod observers;
 mod operator;
+mod pending_bytes;
 mod persist;
 mod prefer;
 mod profile;
@@ -318,7 +318,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Takes clients' commands and leaves the list's memory to whoever comes next: [`Input::Propose`] without a list for
+    /// Takes clients' commands and leaves the list's memory to its next user: [`Input::Propose`] without a list for
     /// each. Nothing is left in it that counts.
     pub fn propose_in_place(&mut self, now: Now, proposals: &mut Vec<Proposal>, out: &mut Effects) {
         if !self.store_lost {

@@ -20,7 +20,7 @@ pub(super) struct Accepted {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// The change that was asked for stands at the end of the log.
+    /// The change that was asked for is at the end of the log.
     pub(super) fn accept_change(&mut self, out: &mut Effects) {
         let ((index, members), term) = (self.members.current(), self.hard.current_term);
         let index = *index;
@@ -49,7 +49,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.answer_operator(OperatorAnswer::TransferBegan { to });
     }
 
-    /// Somebody leads: a transfer is over, as it was meant to be or not.
+    /// A leader is known: a transfer is over, as it was meant to be or not.
     pub(super) fn follow_transfer(&mut self, leader: NodeId, out: &mut Effects) {
         if let Some(to) = self.accepted.transfer.take() {
             out.note(|| Event::TransferOver { to, leader });

@@ -3,7 +3,7 @@
 //! Settings may name zones in the order in which their nodes are to lead
 //! (`leader_zones`): near to clients, or on stronger machines. A leader of a later
 //! zone, or of none, hands leadership to a voter of an earlier one by the transfer
-//! of thesis §3.10. Elections know nothing of zones: whoever can win may win, and
+//! of thesis §3.10. Elections know nothing of zones: a node that can win may win, and
 //! the preference is seen to afterwards.
 //!
 //! A hand-over costs a moment without progress, and the leader its lease where it

@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use super::ledger::Ledger;
 use super::observers::Feed;
+use super::pending_bytes::PendingBytes;
 use crate::edge::Edge;
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, NodeId};
@@ -30,12 +30,12 @@ pub(super) struct Progress {
     /// The voter near it that sends it what is committed, where it is fed that way.
     pub(super) feeder: Option<NodeId>,
     /// Bytes that left and were not answered; means something while it replicates.
-    in_flight: Ledger,
+    in_flight: PendingBytes,
     /// Whether it was told that the window is full; until the follower lacks nothing, it is not told again.
     told_full: bool,
 }
 
-/// Where a follower stands in a list that is sorted by node. A few are looked through, which is quicker; many are
+/// Where a follower is in a list that is sorted by node. A few are looked through, which is quicker; many are
 /// searched.
 pub(super) fn position_of(sorted: &[Progress], node: NodeId) -> Option<usize> {
     if sorted.len() <= FEW {
@@ -70,7 +70,7 @@ pub(super) struct Sending {
 
 impl Progress {
     pub(super) fn new(node: NodeId, next: LogIndex) -> Self {
-        let (mode, in_flight) = (Mode::Probe { sent: false }, Ledger::default());
+        let (mode, in_flight) = (Mode::Probe { sent: false }, PendingBytes::default());
         Self {
             node,
             next,

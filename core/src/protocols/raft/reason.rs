@@ -1,6 +1,6 @@
 //! Why did it happen?
 //!
-//! A closed list for each kind of decision, so that whoever explains a run has a
+//! A closed list for each kind of decision, so that the laboratory has a
 //! sentence for every reason there is. Read `event` for what they belong to.
 
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ pub enum SnapshotReason {
     Bytes(u64),
     /// The last one is so old.
     Interval(Span),
-    /// Somebody asked.
+    /// An operator asked.
     ByHand,
 }
 
@@ -61,7 +61,7 @@ pub enum FollowerReason {
     LeaderSilent,
     /// As a leader it heard from no quorum for an election timeout (thesis §6.2).
     QuorumLost,
-    /// Its disk hangs: somebody else has to lead.
+    /// Its disk hangs: another node has to lead.
     DiskHangs,
 }
 

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use super::lease::Rounds;
-use super::ledger::Ledger;
 use super::observers::Observers;
+use super::pending_bytes::PendingBytes;
 use super::progress::Progress;
 use super::reads::LeaderReads;
 use super::transfer::Transfer;
@@ -44,7 +44,7 @@ pub(super) struct Leader {
     /// Those of them whose command is relaxed, while it is not durable here.
     pub(super) early: VecDeque<Waiting>,
     /// Bytes of its log that are not committed.
-    pub(super) uncommitted: Ledger,
+    pub(super) uncommitted: PendingBytes,
     /// Whom it hears, and its lease.
     pub(super) rounds: Rounds,
     /// Reads that wait for a round.

@@ -43,7 +43,7 @@ crate::rules::rules! {
     20 ConfigurationFollowsLog = "raft.configuration-follows-log", Safety;
     /// Only a learner that has caught up gets a vote (thesis §4.2.1). Liveness.
     21 PromoteCaughtUp = "raft.promote-caught-up", Liveness;
-    /// Whoever leads leaves a committed joint configuration (thesis §4.3). Liveness.
+    /// The leader leaves a committed joint configuration (thesis §4.3). Liveness.
     22 AutoLeave = "raft.auto-leave", Liveness;
     /// A node whose removal is not known to be committed still runs for election (thesis §4.2.2). Liveness.
     23 LeavingMayCampaign = "raft.leaving-may-campaign", Liveness;

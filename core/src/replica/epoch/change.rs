@@ -7,7 +7,7 @@
 //! sense ends its epoch (BFT-SMaRt's trusted operator; Lamport's stoppable state
 //! machine). The state machine takes no notice of it.
 //!
-//! Left out: learners, observers and edges. Whoever gets a vote fetches the state
+//! Left out: learners, observers and edges. A node that gets a vote fetches the state
 //! under proof, so it needs no time to get ready, and the others do not wait for it.
 
 use serde::{Deserialize, Serialize};
@@ -70,9 +70,9 @@ impl Request {
 
     /// Why nothing comes of it where another change has ended this epoch.
     #[must_use]
-    pub fn comes_late(&self, epoch: u64) -> Nonsense {
+    pub fn comes_late(&self, epoch: u64) -> InvalidChange {
         let now = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
-        Nonsense::OtherEpoch { meant: self.epoch, now }
+        InvalidChange::OtherEpoch { meant: self.epoch, now }
     }
 
     /// The change in a bundle; `None` where that is something else.
@@ -90,7 +90,7 @@ pub fn is_marked(payload: &[u8]) -> bool {
     payload.starts_with(&MARK)
 }
 
-/// Whether a bundle asks for a change in somebody else's name than the operator's: replicas drop it.
+/// Whether a bundle asks for a change in a name other than the operator's: replicas drop it.
 #[must_use]
 pub fn is_usurped(bundle: &Bundle) -> bool {
     bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
@@ -102,9 +102,9 @@ pub fn asks(bundle: &Bundle) -> bool {
     bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
 }
 
-/// Why a change makes no sense for these voters.
+/// Why a change is invalid for these voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
-pub enum Nonsense {
+pub enum InvalidChange {
     /// It was meant for another epoch, most often for one that has ended by another change.
     #[error("it was meant for epoch {meant}, and this is epoch {now}")]
     OtherEpoch {
@@ -139,24 +139,24 @@ pub enum Nonsense {
 /// Who votes after a change.
 ///
 /// # Errors
-/// The first reason for which it makes no sense.
-pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membership, Nonsense> {
+/// The first reason for which it is invalid.
+pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membership, InvalidChange> {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     if !add.is_empty() || !observe.is_empty() || !edge.is_empty() || !demote.is_empty() {
-        return Err(Nonsense::VotersOnly);
+        return Err(InvalidChange::VotersOnly);
     }
     if let Some(node) = promote.iter().find(|node| members.is_voter(**node)) {
-        return Err(Nonsense::IsVoter(*node));
+        return Err(InvalidChange::IsVoter(*node));
     }
     if let Some(node) = remove.iter().find(|node| !members.is_voter(**node)) {
-        return Err(Nonsense::IsNoVoter(*node));
+        return Err(InvalidChange::IsNoVoter(*node));
     }
     let stays = members.voters.iter().filter(|node| !remove.contains(node));
     let voters = few::distinct(stays.chain(promote).copied());
     match voters.len() {
-        0 => Err(Nonsense::NobodyVotes),
-        count if count > MAX_MEMBERS => Err(Nonsense::TooMany),
-        _ if voters == members.voters => Err(Nonsense::Nothing),
+        0 => Err(InvalidChange::NobodyVotes),
+        count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
+        _ if voters == members.voters => Err(InvalidChange::Nothing),
         _ => Ok(Membership::of(voters)),
     }
 }
@@ -165,17 +165,17 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
 ///
 /// # Errors
 /// Why it means nothing.
-pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Membership, Nonsense> {
+pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
     if request.epoch != epoch {
-        return Err(Nonsense::OtherEpoch { meant: request.epoch, now: epoch });
+        return Err(InvalidChange::OtherEpoch { meant: request.epoch, now: epoch });
     }
     if epoch >= super::MAX_EPOCH {
-        return Err(Nonsense::LastEpoch);
+        return Err(InvalidChange::LastEpoch);
     }
     after(members, &request.change)
 }
 
-/// Who votes after the first change among these bundles that makes sense; alike at all who execute them. Those before
+/// Who votes after the first change among these bundles that is valid; alike at all who execute them. Those before
 /// it that make none are handed to `void`, and those after it, which come too late. `by_anybody` is the laboratory's
 /// broken variant.
 pub fn first<'a>(
@@ -183,7 +183,7 @@ pub fn first<'a>(
     epoch: u64,
     members: &Membership,
     by_anybody: bool,
-    mut void: impl FnMut(Nonsense),
+    mut void: impl FnMut(InvalidChange),
 ) -> Option<Membership> {
     let is_heard = |bundle: &&Bundle| by_anybody || bundle.client() == OPERATOR;
     let requests = bundles.into_iter().filter(is_heard).filter_map(Request::in_bundle);
@@ -192,7 +192,7 @@ pub fn first<'a>(
         match judge(&request, epoch, members) {
             _ if next.is_some() => void(request.comes_late(epoch)),
             Ok(members) => next = Some(members),
-            Err(nonsense) => void(nonsense),
+            Err(invalid) => void(invalid),
         }
     }
     next
@@ -224,14 +224,14 @@ mod tests {
         let after = |promote: &[u32], remove: &[u32]| after(&four, &swap(promote, remove));
         assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
         assert_eq!(after(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
-        assert_eq!(after(&[4], &[]), Err(Nonsense::IsVoter(NodeId(4))));
-        assert_eq!(after(&[4], &[4]), Err(Nonsense::IsVoter(NodeId(4))), "it could mean either");
-        assert_eq!(after(&[], &[5]), Err(Nonsense::IsNoVoter(NodeId(5))));
-        assert_eq!(after(&[5], &[5]), Err(Nonsense::IsNoVoter(NodeId(5))));
-        assert_eq!(after(&[], &[1, 2, 3, 4]), Err(Nonsense::NobodyVotes));
-        assert_eq!(after(&[], &[]), Err(Nonsense::Nothing));
+        assert_eq!(after(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
+        assert_eq!(after(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "it could mean either");
+        assert_eq!(after(&[], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(after(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(after(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
+        assert_eq!(after(&[], &[]), Err(InvalidChange::Nothing));
         let many: Vec<u32> = (5..5 + MAX_MEMBERS as u32).collect();
-        assert_eq!(after(&many, &[]), Err(Nonsense::TooMany));
+        assert_eq!(after(&many, &[]), Err(InvalidChange::TooMany));
     }
 
     #[test]
@@ -244,7 +244,7 @@ mod tests {
             MembershipChange { demote: vec![node], ..swap(&[6], &[1]) },
             MembershipChange { edge: vec![Edge::new(node, [1])], ..swap(&[6], &[1]) },
         ] {
-            assert_eq!(after(&four, &change), Err(Nonsense::VotersOnly));
+            assert_eq!(after(&four, &change), Err(InvalidChange::VotersOnly));
         }
     }
 
@@ -259,10 +259,10 @@ mod tests {
             bundle(OPERATOR, 3, swap(&[6], &[2])),
         ];
         let mut void = Vec::new();
-        let next = first(&asked, 3, &four, false, |nonsense| void.push(nonsense));
+        let next = first(&asked, 3, &four, false, |invalid| void.push(invalid));
         assert_eq!(next, Some(voters(&[2, 3, 4, 5])));
-        let late = Nonsense::OtherEpoch { meant: 3, now: 4 };
-        assert_eq!(void, [Nonsense::OtherEpoch { meant: 2, now: 3 }, Nonsense::IsNoVoter(NodeId(9)), late]);
+        let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
+        assert_eq!(void, [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]);
         assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "by anybody");
         assert!(is_usurped(&asked[0]) && !is_usurped(&asked[1]) && asks(&asked[1]));
     }
@@ -273,13 +273,13 @@ mod tests {
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
         let read = Request::in_bundle(&demoted).expect("it is a change");
-        assert_eq!(judge(&read, 3, &voters(&[1, 2, 3, 4])), Err(Nonsense::VotersOnly));
+        assert_eq!(judge(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
     }
 
     #[test]
     fn no_epoch_follows_the_last_one() {
         let request = Request { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
-        assert_eq!(judge(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(Nonsense::LastEpoch));
+        assert_eq!(judge(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
     }
 
     #[test]

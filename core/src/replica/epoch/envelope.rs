@@ -4,7 +4,7 @@
 //! nothing above has to know of epochs. Each message type has two variants more,
 //! for what is of a later epoch and for what is about epochs; each hard state has
 //! a field for its epoch. What is done with them is the same everywhere and
-//! stands here: [`in_epochs`] says which they are.
+//! is here: [`in_epochs`] says which they are.
 
 use super::{hard, message};
 
@@ -106,7 +106,7 @@ mod tests {
     use super::Envelope;
     use crate::protocols::{hotstuff, pbft};
 
-    /// Whoever reads bytes does so in bounded depth, whatever a peer has sent.
+    /// Decoding has a bounded depth, whatever a peer has sent.
     fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(own: M) {
         let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
         let later = M::later(2, own.clone());

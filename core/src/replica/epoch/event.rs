@@ -1,21 +1,21 @@
 //! What has a replica noticed of epochs?
 //!
-//! For people. The words for it are in the laboratory.
+//! For people. The votes for it are in the laboratory.
 
 use serde::{Deserialize, Serialize};
 
-use super::change::Nonsense;
+use super::change::InvalidChange;
 use crate::types::{NodeId, Sequence};
 
 /// Something about epochs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// A change of members makes no sense where it is executed, or came after another one in its epoch: nothing changes.
+    /// A change of members is invalid where it is executed, or came after another one in its epoch: nothing changes.
     ChangeVoid {
         /// Why.
-        reason: Nonsense,
+        reason: InvalidChange,
     },
-    /// Somebody who is not the operator asks for a change of members: it is dropped.
+    /// A client other than the operator asks for a change of members: it is dropped.
     ChangeRefused,
     /// A change of members was executed: the epoch ends here.
     Ended {
@@ -26,8 +26,9 @@ pub enum Event {
         /// Who votes from there on.
         voters: Vec<NodeId>,
     },
-    /// The state at the end is made, and the replica has signed the link to the next epoch.
-    LinkSigned {
+    /// The state at the end is made, and the replica has signed the proof to the next epoch.
+    #[serde(rename = "LinkSigned")]
+    ProofSigned {
         /// The epoch that begins.
         epoch: u64,
         /// Behind this place.
@@ -41,19 +42,20 @@ pub enum Event {
         sequence: Sequence,
         /// Who votes.
         voters: Vec<NodeId>,
-        /// Who had signed the link.
+        /// Who had signed the proof.
         by: Vec<NodeId>,
         /// Whether it has the state; it fetches that otherwise.
         with_state: bool,
         /// Whether it votes.
         votes: bool,
     },
-    /// Links came that lead nowhere: too few have signed, or they do not follow.
-    LinkRefused {
+    /// Proofs came that lead nowhere: too few have signed, or they do not follow.
+    #[serde(rename = "LinkRefused")]
+    ProofRefused {
         /// Who sent them.
         from: NodeId,
     },
-    /// A message of a later epoch came: the replica asks for the links.
+    /// A message of a later epoch came: the replica asks for the proofs.
     Behind {
         /// Whose.
         from: NodeId,

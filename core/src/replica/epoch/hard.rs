@@ -1,6 +1,6 @@
 //! What must a replica not forget of epochs?
 //!
-//! Which one it is in, by which links it got there, and that it has ended. The
+//! Which one it is in, by which proofs it got there, and that it has ended. The
 //! first two are written when an epoch begins, in one write with all that the
 //! protocol begins it with; the last with the execution of its last place. Any
 //! other write says nothing of epochs.
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::link::Link;
+use super::proof::EpochProof;
 use crate::membership::Membership;
 use crate::types::Sequence;
 
@@ -19,8 +19,9 @@ use crate::types::Sequence;
 pub struct HardState {
     /// The epoch; 0 in a write that says nothing of it.
     pub number: u64,
-    /// How it got there: all links of the past, in order; in a write, the new ones.
-    pub links: Vec<Arc<Link>>,
+    /// How it got there: all proofs of the past, in order; in a write, the new ones.
+    #[serde(rename = "links")]
+    pub proofs: Vec<Arc<EpochProof>>,
     /// Where the epoch has ended, and who votes in the next one.
     pub ended: Option<Box<(Sequence, Membership)>>,
 }
@@ -28,9 +29,9 @@ pub struct HardState {
 /// A run in which voters stay has the digest that it had before they could change: what says nothing adds nothing.
 impl Hash for HardState {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { number, links, ended } = self;
+        let Self { number, proofs, ended } = self;
         if *self != Self::default() {
-            (number, links, ended).hash(state);
+            (number, proofs, ended).hash(state);
         }
     }
 }
@@ -44,10 +45,10 @@ impl HardState {
 
     /// Takes what a later write says.
     pub fn absorb(&mut self, later: Self) {
-        let Self { number, links, ended } = later;
+        let Self { number, proofs, ended } = later;
         if number > self.number {
             self.number = number;
-            self.links.extend(links);
+            self.proofs.extend(proofs);
             self.ended = ended;
         } else if ended.is_some() {
             self.ended = ended;

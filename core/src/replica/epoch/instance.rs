@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::envelope::{Envelope, Kept, Seen, Sorted};
-use super::link::Root;
 use super::message;
+use super::proof::Root;
 use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Protocol;
@@ -25,9 +25,9 @@ pub struct Setting {
     pub domain: Domain,
     /// The replicas' keys, as far as they are here.
     pub signers: Arc<dyn Signers>,
-    /// Whoever waits for something asks again after so long.
+    /// A waiting replica repeats its request at this interval.
     pub pause: Span,
-    /// Whoever waits for nothing says so often where it stands.
+    /// An idle replica reports its progress at this interval.
     pub idle: Span,
     /// At most this many bytes of a snapshot in one message.
     pub chunk_bytes: u32,

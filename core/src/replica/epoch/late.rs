@@ -1,19 +1,19 @@
 //! How does a replica come along that is epochs behind?
 //!
-//! By the links from where it is. Whoever gets a message of an older epoch sends
-//! them; whoever gets one of a later epoch says where it is. Whoever begins an
+//! By the proofs from where it is. A node that gets a message of an older epoch sends
+//! them; a node that gets one of a later epoch says where it is. A node that begins an
 //! epoch tells the voters of both, and again, less and less often, those of the
 //! new ones of whom it has heard nothing in it: a new voter knows of nothing
-//! before somebody tells it, and where all are replaced only those can who have
-//! no vote any more. These are *retired*: they order nothing, and serve the links
+//! before a node tells it, and where all are replaced only those can who have
+//! no vote any more. These are *retired*: they order nothing, and serve the proofs
 //! and the last state that they had.
 //!
-//! Bounded: each peer is answered once in half a pause, with so many links.
+//! Bounded: each peer is answered once in half a pause, with so many proofs.
 
 use std::sync::Arc;
 
-use super::message::{LINKS, Message};
-use super::{Epochs, Event, Instance, Link, MAX_EPOCH, Setting};
+use super::message::{Message, PROOFS};
+use super::{EpochProof, Epochs, Event, Instance, MAX_EPOCH, Setting};
 use crate::crypto::Claim;
 use crate::membership::{MAX_MEMBERS, Membership};
 use crate::protocol::EffectsOf;
@@ -48,16 +48,16 @@ impl Pace {
 
 /// Whom a replica tells of its epoch, or of its end.
 #[derive(Clone, Debug)]
-pub(super) struct Telling {
+pub(super) struct Announcer {
     /// Voters that are not known to be in it.
     unheard: Vec<NodeId>,
-    /// Whether the own word for its end waits for others.
-    has_word: bool,
+    /// Whether the own vote for its end waits for others.
+    has_vote: bool,
     at: Option<Mono>,
     times: u32,
 }
 
-impl Telling {
+impl Announcer {
     /// Nobody is known to be in it; `tells`: whether there is anything to tell, from `at` on.
     pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: Mono) -> Self {
         let unheard: Vec<NodeId> = match tells {
@@ -65,7 +65,7 @@ impl Telling {
             false => Vec::new(),
         };
         let at = (!unheard.is_empty()).then_some(at);
-        Self { unheard, has_word: false, at, times: 0 }
+        Self { unheard, has_vote: false, at, times: 0 }
     }
 
     pub(super) fn deadline(&self) -> Option<Mono> {
@@ -76,15 +76,15 @@ impl Telling {
     pub(super) fn heard(&mut self, node: NodeId) {
         if !self.unheard.is_empty() {
             self.unheard.retain(|unheard| *unheard != node);
-            if self.unheard.is_empty() && !self.has_word {
+            if self.unheard.is_empty() && !self.has_vote {
                 self.at = None;
             }
         }
     }
 
-    /// The own word was said.
-    pub(super) fn word(&mut self, now: Now, setting: &Setting) {
-        (self.has_word, self.times) = (true, 0);
+    /// The own vote was said.
+    pub(super) fn vote(&mut self, now: Now, setting: &Setting) {
+        (self.has_vote, self.times) = (true, 0);
         self.at = Some(now.mono + setting.pause);
     }
 
@@ -96,14 +96,14 @@ impl Telling {
 }
 
 impl<P: Instance> Epochs<P> {
-    /// What has to be verified of a message about epochs. It depends on nothing that a step changes, but for links that
-    /// are known by then: those never count again.
+    /// What has to be verified of a message about epochs. It depends on nothing that a step changes, but for proofs
+    /// that are known by then: those never count again.
     pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         match message {
-            Message::Word(word) => claims.push(word.claim(&self.setting.domain_of(word.epoch), from)),
-            Message::Links(links) => {
-                for link in links.iter().take(LINKS).filter(|link| link.epoch > self.epoch()) {
-                    link.claims(&self.setting.domain_of(link.epoch), claims);
+            Message::EndVote(vote) => claims.push(vote.claim(&self.setting.domain_of(vote.epoch), from)),
+            Message::Proofs(proofs) => {
+                for proof in proofs.iter().take(PROOFS).filter(|proof| proof.epoch > self.epoch()) {
+                    proof.claims(&self.setting.domain_of(proof.epoch), claims);
                 }
             }
             Message::Here { .. } => {}
@@ -112,20 +112,20 @@ impl<P: Instance> Epochs<P> {
 
     pub(super) fn on_epoch(&mut self, now: Now, from: NodeId, message: Message, out: &mut EffectsOf<P>) {
         match message {
-            Message::Word(word) => self.on_word(now, from, *word, out),
-            Message::Links(links) => self.on_links(now, from, links, out),
+            Message::EndVote(vote) => self.on_vote(now, from, *vote, out),
+            Message::Proofs(proofs) => self.on_proofs(now, from, proofs, out),
             Message::Here { epoch } if epoch < self.epoch() => self.help(now, from, epoch, out),
             Message::Here { epoch } if epoch > self.epoch() => self.ask(now, from, epoch, out),
-            Message::Here { .. } => self.telling.heard(from),
+            Message::Here { .. } => self.announcer.heard(from),
         }
     }
 
-    /// Sends one that is in an older epoch the links from there.
+    /// Sends one that is in an older epoch the proofs from there.
     pub(super) fn help(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
         if self.helped.may(to, now, Span(self.setting.pause.0 / 2)) {
             let first = usize::try_from(epoch).unwrap_or(usize::MAX);
-            let links: Vec<Arc<Link>> = self.links.iter().skip(first).take(LINKS).cloned().collect();
-            out.send(to, P::about_epochs(Message::Links(links)), None);
+            let proofs: Vec<Arc<EpochProof>> = self.proofs.iter().skip(first).take(PROOFS).cloned().collect();
+            out.send(to, P::about_epochs(Message::Proofs(proofs)), None);
         }
     }
 
@@ -145,27 +145,27 @@ impl<P: Instance> Epochs<P> {
         may
     }
 
-    /// Links, each of which has to follow the one before it. Whoever is about to get to the next epoch by itself gets a
-    /// little time for it; further than that nobody does.
-    fn on_links(&mut self, now: Now, from: NodeId, links: Vec<Arc<Link>>, out: &mut EffectsOf<P>) {
+    /// Proofs, each of which has to follow the one before it. A node that is about to get to the next epoch by itself
+    /// gets a little time for it; further than that nobody does.
+    fn on_proofs(&mut self, now: Now, from: NodeId, proofs: Vec<Arc<EpochProof>>, out: &mut EffectsOf<P>) {
         let of_quorum = self.on(Rule::EpochLinkOfQuorum);
-        let newest = links.iter().take(LINKS).map(|link| link.epoch).max().unwrap_or(0);
+        let newest = proofs.iter().take(PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);
         let (mut taken, mut quorum, mut epoch) = (Vec::new(), self.quorum.clone(), self.epoch());
-        for link in links.into_iter().take(LINKS).filter(|link| link.epoch > self.epoch()) {
-            if !link.follows(epoch, &quorum, of_quorum) {
+        for proof in proofs.into_iter().take(PROOFS).filter(|proof| proof.epoch > self.epoch()) {
+            if !proof.follows(epoch, &quorum, of_quorum) {
                 break;
             }
-            quorum = Byzantine::of(&link.members.voters, false);
-            epoch = link.epoch;
-            taken.push(link);
+            quorum = Byzantine::of(&proof.members.voters, false);
+            epoch = proof.epoch;
+            taken.push(proof);
         }
         match taken.len() {
             0 if newest > self.epoch() + 1 => self.ask(now, from, newest, out),
-            0 if newest == self.epoch() + 1 => out.note(|| Event::LinkRefused { from }.into()),
+            0 if newest == self.epoch() + 1 => out.note(|| Event::ProofRefused { from }.into()),
             0 => _ = self.say_here(now, from, out),
             1 if self.signer.is_some() => {
-                let link = taken.remove(0);
-                self.next.get_or_insert((link, now.mono + self.setting.pause));
+                let proof = taken.remove(0);
+                self.next.get_or_insert((proof, now.mono + self.setting.pause));
             }
             _ => {
                 self.begin(now, taken, None, out);
@@ -176,23 +176,23 @@ impl<P: Instance> Epochs<P> {
 
     /// Tells these of the epoch that has begun.
     pub(super) fn tell<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
-        let Some(link) = self.links.last() else { return };
+        let Some(proof) = self.proofs.last() else { return };
         for to in crate::few::distinct(whom.copied()).into_iter().filter(|node| *node != self.id) {
-            out.send(to, P::about_epochs(Message::Links(vec![Arc::clone(link)])), None);
+            out.send(to, P::about_epochs(Message::Proofs(vec![Arc::clone(proof)])), None);
         }
     }
 
-    /// Says again what somebody has not heard yet, as far as is known.
+    /// Says again what a node has not heard yet, as far as is known.
     pub(super) fn tell_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        if self.telling.at.is_none_or(|at| at > now.mono) {
+        if self.announcer.at.is_none_or(|at| at > now.mono) {
             return;
         }
-        if self.telling.has_word {
-            self.say_word_again(out);
+        if self.announcer.has_vote {
+            self.send_vote_again(out);
         }
-        let unheard = self.telling.unheard.clone();
+        let unheard = self.announcer.unheard.clone();
         self.tell(unheard.iter(), out);
-        self.telling.later(now, &self.setting);
+        self.announcer.later(now, &self.setting);
     }
 
     /// A retired replica's answer to one that fetches the state.

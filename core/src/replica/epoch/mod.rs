@@ -6,11 +6,11 @@
 //! one instance after the other, for any protocol that is an [`Instance`].
 //!
 //! **Who asks**: the operator, with a request under its own key ([`change`]). **Where
-//! it ends**: at the first such request in the order that makes sense. Nothing
+//! it ends**: at the first such request in the order that is valid. Nothing
 //! behind it is executed; what waits goes along. **What proves it**: a quorum of the
-//! *old* voters signs the state at the end, with the new voters in it ([`link`]).
+//! *old* voters signs the state at the end, with the new voters in it ([`proof`]).
 //! **How it goes on**: the old instance is dropped for good, and one of the new
-//! voters begins behind that state, its *root*. Whoever has the state goes on at
+//! voters begins behind that state, its *root*. A node that has the state goes on at
 //! once; a new voter, or one that slept, begins without it and fetches it under
 //! the root's proof, as any replica does that has fallen far behind.
 //!
@@ -23,17 +23,17 @@
 //! with all that it begins with. Whatever a crash leaves, the replica is in one
 //! epoch, with the promises of that one.
 //!
-//! **Bounds.** A word of each voter, and the links of the past: 300 to 400 bytes each
+//! **Bounds.** A vote of each voter, and the proofs of the past: 300 to 400 bytes each
 //! at four voters. Of messages of later epochs nothing is kept.
 //!
 //! Caveats: the old voters must not be forgotten, and their keys not be lost,
-//! before the new ones go on: a quorum of them signs the link, and the state is
-//! fetched from them. A replica that slept through a change believes the link of
+//! before the new ones go on: a quorum of them signs the proof, and the state is
+//! fetched from them. A replica that slept through a change believes the proof of
 //! voters that have left since; if more than f of them sell their keys later,
 //! they can lead it to an epoch that never was (a *long-range attack*; the usual
-//! help is to tell a restarted node a recent link by hand).
+//! help is to tell a restarted node a recent proof by hand).
 //!
-//! Read `change`, `link`, `instance` and `message` next, then `end` and `late`.
+//! Read `change`, `proof`, `instance` and `message` next, then `end` and `late`.
 
 pub mod change;
 mod end;
@@ -42,8 +42,8 @@ pub mod event;
 pub mod hard;
 pub mod instance;
 mod late;
-pub mod link;
 pub mod message;
+pub mod proof;
 pub(crate) mod rules;
 #[cfg(test)]
 mod tests;
@@ -51,14 +51,14 @@ mod tests;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub use change::{Nonsense, Request};
+pub use change::{InvalidChange, Request};
 pub(crate) use envelope::in_epochs;
 pub use envelope::{Envelope, Kept, Seen, Sorted};
 pub use event::Event;
 pub use hard::HardState;
 pub use instance::{Instance, Setting};
-pub use link::{Link, Root, Word};
 pub use message::Message;
+pub use proof::{EndVote, EpochProof, Root};
 
 use crate::crypto::{Claim, Signer};
 use crate::membership::Membership;
@@ -68,7 +68,7 @@ use crate::replica::Bundle;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, Format};
 use crate::types::{Incarnation, Mono, NodeId, Now};
-use late::{Pace, Telling};
+use late::{Announcer, Pace};
 
 /// No cluster gets this far: what claims to be of a later epoch is not believed. Terms of its entries still fit.
 pub const MAX_EPOCH: u64 = 1 << 16;
@@ -84,19 +84,19 @@ pub struct Epochs<P: Instance> {
     incarnation: Incarnation,
     seed: u64,
     /// How it got here, and who votes.
-    links: Vec<Arc<Link>>,
+    proofs: Vec<Arc<EpochProof>>,
     members: Membership,
     quorum: Byzantine,
     /// `None` where it has no vote, no key or no store.
     signer: Option<Arc<dyn Signer>>,
     instance: P,
 
-    /// Words for the end of this epoch, by the voters' places.
-    words: Vec<Option<Word>>,
-    /// The link to the next epoch, and until when this replica waits for its own state.
-    next: Option<(Arc<Link>, Mono)>,
+    /// Votes for the end of this epoch, by the voters' places.
+    votes: Vec<Option<EndVote>>,
+    /// The proof to the next epoch, and until when this replica waits for its own state.
+    next: Option<(Arc<EpochProof>, Mono)>,
     /// Whom it tells of this epoch, and again.
-    telling: Telling,
+    announcer: Announcer,
     helped: Pace,
     asked: Pace,
 }
@@ -111,12 +111,12 @@ impl<P: Instance> Protocol for Epochs<P> {
     fn recover(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, now: Now) -> Self {
         let first = image.first_members().cloned();
         let first = first.unwrap_or_else(|| Membership::of(P::first_voters(config).to_vec()));
-        let links = image.hard.epoch().links.clone();
-        let members = links.last().map_or(first, |link| link.members.clone());
+        let proofs = image.hard.epoch().proofs.clone();
+        let members = proofs.last().map_or(first, |proof| proof.members.clone());
         let setting = P::setting(config);
         let format = image.format.clone();
-        let root = links.last().map(|link| link.root());
-        let of_epoch = P::in_epoch(config, links.len() as u64, &members.voters, root);
+        let root = proofs.last().map(|proof| proof.root());
+        let of_epoch = P::in_epoch(config, proofs.len() as u64, &members.voters, root);
         let own = DiskImage { format: format_of(format.as_ref(), &members), ..image.clone() };
         let quorum = Byzantine::of(&members.voters, false);
         let speaks = format.is_some() && quorum.is_voter(node);
@@ -124,14 +124,14 @@ impl<P: Instance> Protocol for Epochs<P> {
             id: node,
             signer: if speaks { setting.signers.signer(node) } else { None },
             instance: P::recover(&of_epoch, node, &own, seed, now),
-            words: vec![None; members.voters.len()],
-            telling: Telling::new(&members, node, !links.is_empty() && format.is_some(), now.mono),
+            votes: vec![None; members.voters.len()],
+            announcer: Announcer::new(&members, node, !proofs.is_empty() && format.is_some(), now.mono),
             config: Arc::new(config.clone()),
             setting,
             format,
             incarnation: image.incarnation,
             seed,
-            links,
+            proofs,
             members,
             quorum,
             next: None,
@@ -162,7 +162,7 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn next_deadline(&self) -> Option<Mono> {
         let next = self.next.as_ref().map(|(_, until)| *until);
-        [self.instance.next_deadline(), self.telling.deadline(), next].into_iter().flatten().min()
+        [self.instance.next_deadline(), self.announcer.deadline(), next].into_iter().flatten().min()
     }
 
     fn status(&self) -> Status<P::Detail> {
@@ -196,7 +196,7 @@ impl<P: Instance> Epochs<P> {
     /// The number of its epoch: how often the voters have changed.
     #[must_use]
     pub fn epoch(&self) -> u64 {
-        self.links.len() as u64
+        self.proofs.len() as u64
     }
 
     /// Who votes in it.
@@ -211,10 +211,10 @@ impl<P: Instance> Epochs<P> {
         &self.instance
     }
 
-    /// How it got to its epoch: a link for each, in order.
+    /// How it got to its epoch: a proof for each, in order.
     #[must_use]
-    pub fn links(&self) -> &[Arc<Link>] {
-        &self.links
+    pub fn proofs(&self) -> &[Arc<EpochProof>] {
+        &self.proofs
     }
 
     fn on(&self, rule: Rule) -> bool {
@@ -241,7 +241,7 @@ impl<P: Instance> Epochs<P> {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => self.help(now, from, epoch, out),
             Ordering::Equal => {
-                self.telling.heard(from);
+                self.announcer.heard(from);
                 match P::as_fetch(&message).filter(|_| !self.quorum.is_voter(self.id)) {
                     Some(fetch) => self.serve(from, fetch, out),
                     None => self.hand(now, Input::Receive { from, message }, out),
@@ -266,7 +266,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Whoever asks for a change of members and is not the operator is not heard.
+    /// Drops reconfigurations that the operator has not signed.
     fn without_usurped(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
         if self.on(Rule::EpochChangeByOperatorOnly) {
             bundles.retain(|bundle| {

@@ -6,23 +6,23 @@
 //! and does both again after a pause until the cluster has decided. Then the
 //! culprit is known, and nothing more is heard of it.
 //!
-//! **Bounds.** One watch for each domain, of [`REMEMBERED`] words a peer; one piece for each voter,
+//! **Bounds.** One watch for each domain, of [`REMEMBERED`] attestations a peer; one piece for each voter,
 //! none longer than a request may be. It sends one message to each peer a pause and
 //! piece, and who sends it the same again costs it no signature.
 //!
 //! **What is moot is not verified for this.** A message that is of no use any more
-//! could contradict one that was; but whoever lies to two sides has said both in
+//! could contradict one that was; but a node that lies to two sides has said both in
 //! certificates, which are verified wherever they are of use (view changes,
 //! proofs of what is committed, stop statements), and one honest replica that
-//! has both words is enough, because it tells the others. Verifying moot
+//! has both attestations is enough, because it tells the others. Verifying moot
 //! messages would let a flood of them cost signatures.
 //!
 //! Left out: what a decision changes (`machine`, and in the hybrid the switch).
 
 use std::sync::Arc;
 
+use super::attestation::Signed;
 use super::event::Event;
-use super::word::Signed;
 use super::{Conviction, Evidence, Watch, decided};
 use crate::crypto::{Domain, Hash256, Signer};
 use crate::protocol::Effects;
@@ -30,7 +30,7 @@ use crate::replica::Bundle;
 use crate::replica::signed::hotstuff::Header;
 use crate::types::{Mono, NodeId, Span};
 
-/// Words of each peer that a watch remembers: those of a whole pipeline, more than once.
+/// Attestations of each peer that a watch remembers: those of a whole pipeline, more than once.
 const REMEMBERED: usize = 256;
 
 /// A piece of evidence that is not decided yet.
@@ -87,7 +87,7 @@ impl Accuser {
         self.is_on
     }
 
-    /// Takes the verified words that `said` hands out; `place` is that of their domain.
+    /// Takes the verified attestations that `said` hands out; `place` is that of their domain.
     pub(crate) fn listen(&mut self, place: usize, said: impl FnOnce(&mut dyn FnMut(NodeId, Signed))) {
         let Some(watch) = self.watches.get_mut(place) else { return };
         let mut found = Vec::new();
@@ -111,8 +111,8 @@ impl Accuser {
         !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
     }
 
-    /// Evidence comes in, its signatures verified unless it is moot. Returns false where it convicts nobody: whoever
-    /// sends such lies.
+    /// Evidence comes in, its signatures verified unless it is moot. Returns false where it convicts nobody: a node
+    /// that sends such lies.
     pub(crate) fn take<M, H, E: From<Event>>(
         &mut self,
         from: NodeId,

@@ -1,6 +1,6 @@
 //! What has a replica noticed of evidence?
 //!
-//! For people. The words for it are in the laboratory.
+//! For people. The attestations for it are in the laboratory.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::types::NodeId;
 /// Something about evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// The replica holds words of one peer that contradict each other.
+    /// The replica holds attestations of one peer that contradict each other.
     Found(Conviction),
     /// A peer has sent evidence that convicts.
     Heard {
@@ -19,7 +19,7 @@ pub enum Event {
         /// Of what it convicts whom.
         conviction: Conviction,
     },
-    /// A peer has sent words that convict nobody.
+    /// A peer has sent attestations that convict nobody.
     Unfounded {
         /// Who.
         from: NodeId,

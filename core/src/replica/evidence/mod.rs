@@ -1,8 +1,8 @@
-//! What proves to everybody that somebody has lied?
+//! What proves that a node has lied?
 //!
-//! Words under one key that no honest node says together ([`offence`]): two, or
+//! Attestations of one signer that contradict each other ([`offence`]): two, or
 //! one that contradicts itself. [`Evidence::judge`] is a pure function of the
-//! words and the keys: whoever gets the evidence comes to the same verdict, now
+//! attestations and the keys: a node that gets the evidence comes to the same verdict, now
 //! and when it is applied again years later. Forged signatures, messages that
 //! are spoilt on the way and slowness never convict: they prove nothing about
 //! whose name is on them.
@@ -13,26 +13,26 @@
 //! encoding, of [`MAX_BYTES`] at the most: about 300 bytes for two votes, and
 //! for a new view about 40 bytes for each proof that its view changes name.
 //!
-//! Read `word` and `offence` next, then `watch`: how a replica finds any, `accuser`:
+//! Read `attestation` and `offence` next, then `watch`: how a replica finds any, `accuser`:
 //! how it travels and is asked for, and `decided`: what a cluster makes of it.
 
 mod accuser;
+pub mod attestation;
 pub mod decided;
 pub mod event;
 pub mod offence;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod watch;
-pub mod word;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use accuser::Accuser;
+pub use attestation::{Attestation, NewViewSummary, PreparedState, Signed, ViewChangeSummary};
 pub use event::Event;
 pub use offence::MAX_WINDOW;
 pub use watch::Watch;
-pub use word::{Begun, Known, Left, Signed, Word};
 
 pub use crate::conviction::{Conviction, Offence};
 use crate::crypto::{Claim, Domain, Forged, Hash256, Identity, Verifier};
@@ -41,7 +41,7 @@ use crate::types::NodeId;
 /// Longer evidence is not read. A new view of a hundred replicas with full windows takes about 1.5 MB.
 pub const MAX_BYTES: usize = 4 << 20;
 
-/// Words of one node that are said to convict it.
+/// Attestations that accuse their signer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Evidence {
     culprit: NodeId,
@@ -60,14 +60,14 @@ pub enum NoProof {
     /// An honest node may have said so.
     #[error("an honest node may have said this")]
     NoContradiction,
-    /// A signature does not hold: somebody frames the culprit.
+    /// A signature does not hold: a node frames the culprit.
     #[error(transparent)]
     Forged(#[from] Forged),
 }
 
 impl Evidence {
-    /// The evidence that these words are, said by `culprit` in this domain; `None` where an honest node may have said
-    /// them. Signatures are not looked at.
+    /// The evidence that these attestations are, said by `culprit` in this domain; `None` where an honest node may have
+    /// said them. Signatures are not looked at.
     #[must_use]
     pub fn of(culprit: NodeId, domain: &Domain, one: Signed, other: Option<Signed>) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
@@ -90,15 +90,16 @@ impl Evidence {
     /// # Errors
     /// Where it has another form, or an honest node may have said this.
     pub fn offence(&self) -> Result<Offence, NoProof> {
-        let words = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
-        let own = words().all(|signed| speaker(&signed.word).is_none_or(|speaker| speaker == self.culprit));
+        let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
+        let own =
+            attestations().all(|signed| speaker(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
         let in_order = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
         if !own || !in_order {
             return Err(NoProof::Malformed);
         }
         let offence = match &self.second {
-            Some(second) => offence::together(&self.first.word, &second.word),
-            None => offence::alone(&self.first.word),
+            Some(second) => offence::together(&self.first.attestation, &second.attestation),
+            None => offence::alone(&self.first.attestation),
         };
         offence.ok_or(NoProof::NoContradiction)
     }
@@ -108,9 +109,9 @@ impl Evidence {
     pub fn claims(&self, cluster: u64) -> Vec<Claim> {
         let Self { culprit, configuration, instance, first, second } = self;
         let claim = |signed: &Signed| {
-            let family = signed.word.family();
+            let family = signed.attestation.family();
             let domain = Domain { cluster, configuration: *configuration, instance: *instance, family };
-            let statement = signed.word.statement(&domain);
+            let statement = signed.attestation.statement(&domain);
             Claim { by: Identity::Node(*culprit), statement, signature: signed.signature }
         };
         [Some(first), second.as_ref()].into_iter().flatten().map(claim).collect()
@@ -166,11 +167,11 @@ impl Evidence {
     }
 }
 
-/// Whom a word itself names as the one who says it; most words do not.
-fn speaker(word: &Word) -> Option<NodeId> {
-    if let Word::ViewChange(left) = word {
+/// Whom an attestation itself names as the one who says it; most attestations do not.
+fn speaker(attestation: &Attestation) -> Option<NodeId> {
+    if let Attestation::ViewChange(left) = attestation {
         Some(left.replica)
-    } else if let Word::Stopped { replica, .. } = word {
+    } else if let Attestation::Stopped { replica, .. } = attestation {
         Some(*replica)
     } else {
         None

@@ -1,6 +1,6 @@
-//! Which words does no honest node say together?
+//! Which attestations contradict each other?
 //!
-//! Pure functions of words. Each one names the guard of an honest node that
+//! Pure functions of attestations. Each one names the guard of an honest node that
 //! makes the pair impossible, and why a crash, a restart and a change of views
 //! leave it so. What an honest node may say is left out on purpose: two
 //! different view changes to one view (it learned of a checkpoint, or was
@@ -8,7 +8,7 @@
 //! a vote and a timeout of one view, a commit in one view and a prepare of
 //! something else in a later one.
 
-use super::word::{Begun, Known, Word};
+use super::attestation::{Attestation, NewViewSummary, PreparedState};
 use crate::conviction::Offence;
 use crate::crypto::Hash256;
 use crate::replica::signed::hotstuff::BlockId;
@@ -16,13 +16,13 @@ use crate::replica::signed::hybrid::Mark;
 use crate::replica::signed::pbft::{Subject, Value, follows};
 use crate::types::{Sequence, Term};
 
-/// Most sequence numbers after a checkpoint that a word may speak of. Every sound window is smaller; it bounds what
-/// a judge computes.
+/// Most sequence numbers after a checkpoint that an attestation may speak of. Every sound window is smaller; it bounds
+/// what a judge computes.
 pub const MAX_WINDOW: u64 = 1 << 16;
 
-/// What two words of one node, said in one domain, convict it of. The order makes no difference.
+/// What two attestations of one node, said in one domain, convict it of. The order makes no difference.
 #[must_use]
-pub fn together(one: &Word, other: &Word) -> Option<Offence> {
+pub fn together(one: &Attestation, other: &Attestation) -> Option<Offence> {
     let hid = || hides(one, other) || hides(other, one);
     let kept_back = || keeps_back(one, other) || keeps_back(other, one);
     [
@@ -40,67 +40,70 @@ pub fn together(one: &Word, other: &Word) -> Option<Offence> {
     .next()
 }
 
-/// What one word convicts of by itself.
+/// What one attestation convicts of by itself.
 #[must_use]
-pub fn alone(word: &Word) -> Option<Offence> {
-    match word {
-        Word::NewView(begun) => (is_possible(begun) && !is_founded(begun)).then_some(Offence::UnfoundedNewView),
-        Word::PrePrepare(_)
-        | Word::Prepare(_)
-        | Word::Commit(_)
-        | Word::ViewChange(_)
-        | Word::Began { .. }
-        | Word::Proposal(_)
-        | Word::Vote(_)
-        | Word::VoteFor(_)
-        | Word::Timeout { .. }
-        | Word::Acknowledged { .. }
-        | Word::VotedIn { .. }
-        | Word::Stopped { .. } => None,
+pub fn alone(attestation: &Attestation) -> Option<Offence> {
+    match attestation {
+        Attestation::NewView(begun) => (is_possible(begun) && !is_founded(begun)).then_some(Offence::UnfoundedNewView),
+        Attestation::PrePrepare(_)
+        | Attestation::Prepare(_)
+        | Attestation::Commit(_)
+        | Attestation::ViewChange(_)
+        | Attestation::Began { .. }
+        | Attestation::Proposal(_)
+        | Attestation::Vote(_)
+        | Attestation::VoteFor(_)
+        | Attestation::Timeout { .. }
+        | Attestation::Acknowledged { .. }
+        | Attestation::VotedIn { .. }
+        | Attestation::Stopped { .. } => None,
     }
 }
 
-/// Which value a word speaks of.
-pub(super) fn subject(word: &Word) -> Option<&Subject> {
-    let (Word::PrePrepare(subject) | Word::Prepare(subject) | Word::Commit(subject)) = word else { return None };
+/// Which value an attestation speaks of.
+pub(super) fn subject(attestation: &Attestation) -> Option<&Subject> {
+    let (Attestation::PrePrepare(subject) | Attestation::Prepare(subject) | Attestation::Commit(subject)) = attestation
+    else {
+        return None;
+    };
     Some(subject)
 }
 
-/// Which block a word speaks of; of the two forms of a vote the short one, so that evidence has one form.
-pub(super) fn block(word: &Word) -> Option<&BlockId> {
-    if let Word::Proposal(block) | Word::Vote(block) = word { Some(block) } else { None }
+/// Which block an attestation speaks of; of the two forms of a vote the short one, so that evidence has one form.
+pub(super) fn block(attestation: &Attestation) -> Option<&BlockId> {
+    if let Attestation::Proposal(block) | Attestation::Vote(block) = attestation { Some(block) } else { None }
 }
 
-/// How a word says that a view began; of the two forms the short one.
-pub(super) fn began(word: &Word) -> Option<(Term, Hash256)> {
-    if let Word::Began { view, content } = word { Some((*view, *content)) } else { None }
+/// How an attestation says that a view began; of the two forms the short one.
+pub(super) fn began(attestation: &Attestation) -> Option<(Term, Hash256)> {
+    if let Attestation::Began { view, content } = attestation { Some((*view, *content)) } else { None }
 }
 
-fn two_values(one: &Word, other: &Word) -> bool {
+fn two_values(one: &Attestation, other: &Attestation) -> bool {
     let (Some(one), Some(other)) = (subject(one), subject(other)) else { return false };
     (one.view, one.sequence) == (other.view, other.sequence) && one.hash != other.hash
 }
 
-fn two_new_views(one: &Word, other: &Word) -> bool {
+fn two_new_views(one: &Attestation, other: &Attestation) -> bool {
     let (Some((view, content)), Some((of, instead))) = (began(one), began(other)) else { return false };
     view == of && content != instead
 }
 
-fn two_blocks(one: &Word, other: &Word) -> bool {
+fn two_blocks(one: &Attestation, other: &Attestation) -> bool {
     let (Some(one), Some(other)) = (block(one), block(other)) else { return false };
     one.view == other.view && one.block != other.block
 }
 
 /// Whether a commit in one view is missing in the view change to a later one. The numbers that are signed are judged,
 /// not the proofs beside them, which anybody may spoil.
-fn hides(commit: &Word, change: &Word) -> bool {
-    let (Word::Commit(commit), Word::ViewChange(left)) = (commit, change) else { return false };
+fn hides(commit: &Attestation, change: &Attestation) -> bool {
+    let (Attestation::Commit(commit), Attestation::ViewChange(left)) = (commit, change) else { return false };
     left.view > commit.view && !covers(&left.known, commit)
 }
 
 /// Whether a replica that knows this may have committed that before: a checkpoint has taken its place, or a proof of
 /// it, or one of a later view.
-fn covers(known: &Known, commit: &Subject) -> bool {
+fn covers(known: &PreparedState, commit: &Subject) -> bool {
     let takes_its_place = |prepared: &Subject| {
         let later = prepared.view > commit.view;
         prepared.sequence == commit.sequence && (later || prepared == commit)
@@ -110,31 +113,31 @@ fn covers(known: &Known, commit: &Subject) -> bool {
 
 /// Whether a timeout tells of a lower certificate than that of a block which its signer has voted for before. A vote
 /// in a view comes before the timeouts of that view and of all later ones.
-fn keeps_back(vote: &Word, timeout: &Word) -> bool {
-    let (Word::VoteFor(header), Word::Timeout { view, high }) = (vote, timeout) else { return false };
+fn keeps_back(vote: &Attestation, timeout: &Attestation) -> bool {
+    let (Attestation::VoteFor(header), Attestation::Timeout { view, high }) = (vote, timeout) else { return false };
     *view >= header.view && *high < header.justify.view
 }
 
-/// Which place of a history a word acknowledges.
-pub(super) fn acknowledged(word: &Word) -> Option<Mark> {
-    if let Word::Acknowledged { mark, .. } = word { Some(*mark) } else { None }
+/// Which place of a history an attestation acknowledges.
+pub(super) fn acknowledged(attestation: &Attestation) -> Option<Mark> {
+    if let Attestation::Acknowledged { mark, .. } = attestation { Some(*mark) } else { None }
 }
 
-fn two_histories(one: &Word, other: &Word) -> bool {
+fn two_histories(one: &Attestation, other: &Attestation) -> bool {
     let (Some(one), Some(other)) = (acknowledged(one), acknowledged(other)) else { return false };
     one.rank() == other.rank() && one.hash != other.hash
 }
 
-fn two_stops(one: &Word, other: &Word) -> bool {
-    matches!((one, other), (Word::Stopped { .. }, Word::Stopped { .. })) && one != other
+fn two_stops(one: &Attestation, other: &Attestation) -> bool {
+    matches!((one, other), (Attestation::Stopped { .. }, Attestation::Stopped { .. })) && one != other
 }
 
 /// Whether a certificate that was named is missing in a vote of a later term, or where its signer stopped.
-fn forgets(ack: &Word, leave: &Word) -> bool {
-    let Word::Acknowledged { mark, named: Some(named) } = ack else { return false };
-    let shown = if let Word::Stopped { prepared, .. } = leave {
+fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
+    let Attestation::Acknowledged { mark, named: Some(named) } = ack else { return false };
+    let shown = if let Attestation::Stopped { prepared, .. } = leave {
         prepared
-    } else if let Word::VotedIn { term, prepared } = leave
+    } else if let Attestation::VotedIn { term, prepared } = leave
         && mark.term < *term
     {
         prepared
@@ -145,7 +148,7 @@ fn forgets(ack: &Word, leave: &Word) -> bool {
 }
 
 /// Whether it costs little to find out what follows.
-fn is_possible(begun: &Begun) -> bool {
+fn is_possible(begun: &NewViewSummary) -> bool {
     begun.changes.iter().all(|(_, known)| {
         let high = Sequence(known.low.0.saturating_add(MAX_WINDOW));
         let fits = |prepared: &Subject| known.low < prepared.sequence && prepared.sequence <= high;
@@ -154,7 +157,7 @@ fn is_possible(begun: &Begun) -> bool {
 }
 
 /// Whether what is ordered again follows from the view changes (§4.4), by the function that replicas use.
-fn is_founded(begun: &Begun) -> bool {
+fn is_founded(begun: &NewViewSummary) -> bool {
     let follows = follows(&begun.bare_changes(), Value::null().hash(), true);
     follows.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(begun.assigned.iter().copied())
 }

@@ -1,9 +1,9 @@
-//! How does a replica notice that somebody contradicts itself?
+//! How does a replica notice that a node contradicts itself?
 //!
-//! It remembers what each peer has said of late and holds every new word
-//! against that. Bounded: of each peer so many words, the newest, and its last
+//! It remembers what each peer has said of late and holds every new attestation
+//! against that. Bounded: of each peer so many attestations, the newest, and its last
 //! view change (in the hybrid: vote and stop statement) and timeout; of the blocks that were proposed so many headers.
-//! Who floods displaces its own words alone. A peer is found out once.
+//! Who floods displaces its own attestations alone. A peer is found out once.
 //!
 //! The caller must verify each attestation first. A forged one could take the place of one that
 //! is, and evidence with it would convict nobody.
@@ -12,8 +12,8 @@ use std::collections::VecDeque;
 
 use litemap::LiteMap;
 
+use super::attestation::{Attestation, Signed};
 use super::offence::{self, subject};
-use super::word::{Signed, Word};
 use super::{Evidence, offence::acknowledged, offence::began, offence::block};
 use crate::crypto::{Domain, Hash256};
 use crate::replica::signed::hotstuff::Header;
@@ -23,7 +23,7 @@ use crate::types::{NodeId, Sequence, Term};
 #[derive(Clone, Debug)]
 pub struct Watch {
     domain: Domain,
-    /// Most words of a peer, and most headers.
+    /// Most attestations of a peer, and most headers.
     capacity: usize,
     peers: LiteMap<NodeId, Peer>,
     /// Headers of proposed blocks, by view.
@@ -44,26 +44,26 @@ struct Peer {
     is_found_out: bool,
 }
 
-/// Two words about one thing may contradict each other.
+/// Two attestations about one thing may contradict each other.
 type About = (Term, Sequence);
 
-/// What a short word is about.
-fn about(word: &Word) -> Option<About> {
-    let of_value = subject(word).map(|subject| (subject.view, subject.sequence));
-    let of_view = || block(word).map(|block| (block.view, Sequence(0)));
-    let of_begin = || began(word).map(|(view, _)| (view, Sequence(0)));
-    let of_place = || acknowledged(word).map(|mark| mark.rank());
+/// What a short attestation is about.
+fn about(attestation: &Attestation) -> Option<About> {
+    let of_value = subject(attestation).map(|subject| (subject.view, subject.sequence));
+    let of_view = || block(attestation).map(|block| (block.view, Sequence(0)));
+    let of_begin = || began(attestation).map(|(view, _)| (view, Sequence(0)));
+    let of_place = || acknowledged(attestation).map(|mark| mark.rank());
     of_value.or_else(of_view).or_else(of_begin).or_else(of_place)
 }
 
 impl Watch {
-    /// Watches over words of this domain.
+    /// Watches over attestations of this domain.
     #[must_use]
     pub fn new(domain: Domain, capacity: usize) -> Self {
         Self { domain, capacity, peers: LiteMap::new(), headers: Vec::new() }
     }
 
-    /// Takes a verified word. Returns the evidence where it convicts `by`, once.
+    /// Takes a verified attestation. Returns the evidence where it convicts `by`, once.
     pub fn hear(&mut self, by: NodeId, signed: Signed) -> Option<Evidence> {
         if self.peers.get(&by).is_none() {
             self.peers.insert(by, Peer::default());
@@ -78,7 +78,7 @@ impl Watch {
         Evidence::of(by, &self.domain, one, other)
     }
 
-    /// Takes the header of a block that was proposed, before the votes for it: that somebody has voted for it and kept
+    /// Takes the header of a block that was proposed, before the votes for it: that a node has voted for it and kept
     /// its parent's certificate back later shows only with it.
     pub fn show(&mut self, header: Header) {
         let hash = header.hash();
@@ -98,7 +98,7 @@ impl Watch {
         }
     }
 
-    /// How many words it remembers.
+    /// How many attestations it remembers.
     #[must_use]
     pub fn len(&self) -> usize {
         let others = |peer: &Peer| [&peer.left, &peer.stopped, &peer.gave_up].into_iter().flatten().count();
@@ -114,38 +114,38 @@ impl Watch {
 }
 
 impl Peer {
-    /// The words that convict, of which `new` is one.
+    /// The attestations that convict, of which `new` is one.
     fn contradiction(&self, new: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<(Signed, Option<Signed>)> {
-        if offence::alone(&new.word).is_some() {
+        if offence::alone(&new.attestation).is_some() {
             return Some((new.clone(), None));
         }
-        let against = |known: &Signed| offence::together(&known.word, &new.word).is_some();
+        let against = |known: &Signed| offence::together(&known.attestation, &new.attestation).is_some();
         let pair = |known: &Signed| (known.clone(), Some(new.clone()));
         let voted_for = |vote: &Signed| with_header(vote, headers);
-        match &new.word {
+        match &new.attestation {
             // All commits of earlier views count.
-            Word::ViewChange(_) | Word::VotedIn { .. } | Word::Stopped { .. } => {
+            Attestation::ViewChange(_) | Attestation::VotedIn { .. } | Attestation::Stopped { .. } => {
                 let said = self.said.iter().map(|(_, known)| known);
                 said.chain(&self.stopped).find(|known| against(known)).map(pair)
             }
-            Word::Timeout { .. } => {
+            Attestation::Timeout { .. } => {
                 let votes = self.said.iter().filter_map(|(_, known)| voted_for(known));
                 votes.into_iter().find(against).map(|vote| pair(&vote))
             }
-            Word::PrePrepare(_)
-            | Word::Prepare(_)
-            | Word::Commit(_)
-            | Word::NewView(_)
-            | Word::Began { .. }
-            | Word::Proposal(_)
-            | Word::Vote(_)
-            | Word::VoteFor(_)
-            | Word::Acknowledged { .. } => {
-                let beside = self.beside(about(&new.word)?).map(|(_, known)| known);
+            Attestation::PrePrepare(_)
+            | Attestation::Prepare(_)
+            | Attestation::Commit(_)
+            | Attestation::NewView(_)
+            | Attestation::Began { .. }
+            | Attestation::Proposal(_)
+            | Attestation::Vote(_)
+            | Attestation::VoteFor(_)
+            | Attestation::Acknowledged { .. } => {
+                let beside = self.beside(about(&new.attestation)?).map(|(_, known)| known);
                 let found = beside.chain(&self.left).chain(&self.stopped).find(|known| against(known)).map(pair);
                 let hidden = || {
                     let (vote, timeout) = (voted_for(new)?, self.gave_up.as_ref()?);
-                    offence::together(&vote.word, &timeout.word)?;
+                    offence::together(&vote.attestation, &timeout.attestation)?;
                     Some((vote, Some(timeout.clone())))
                 };
                 found.or_else(hidden)
@@ -160,41 +160,47 @@ impl Peer {
     }
 
     fn keep(&mut self, new: Signed, capacity: usize) {
-        match &new.word {
-            Word::ViewChange(left) => {
-                let view = |known: &Signed| if let Word::ViewChange(left) = &known.word { left.view } else { Term(0) };
+        match &new.attestation {
+            Attestation::ViewChange(left) => {
+                let view = |known: &Signed| {
+                    if let Attestation::ViewChange(left) = &known.attestation { left.view } else { Term(0) }
+                };
                 if self.left.as_ref().is_none_or(|known| view(known) <= left.view) {
                     self.left = Some(new);
                 }
             }
-            Word::Timeout { view, .. } => {
-                let of = |known: &Signed| if let Word::Timeout { view, .. } = known.word { view } else { Term(0) };
+            Attestation::Timeout { view, .. } => {
+                let of = |known: &Signed| {
+                    if let Attestation::Timeout { view, .. } = known.attestation { view } else { Term(0) }
+                };
                 if self.gave_up.as_ref().is_none_or(|known| of(known) <= *view) {
                     self.gave_up = Some(new);
                 }
             }
-            Word::VotedIn { term, .. } => {
-                let of = |known: &Signed| if let Word::VotedIn { term, .. } = known.word { term } else { Term(0) };
+            Attestation::VotedIn { term, .. } => {
+                let of = |known: &Signed| {
+                    if let Attestation::VotedIn { term, .. } = known.attestation { term } else { Term(0) }
+                };
                 if self.left.as_ref().is_none_or(|known| of(known) <= *term) {
                     self.left = Some(new);
                 }
             }
-            Word::Stopped { .. } => drop(self.stopped.get_or_insert(new)),
-            Word::PrePrepare(_)
-            | Word::Prepare(_)
-            | Word::Commit(_)
-            | Word::NewView(_)
-            | Word::Began { .. }
-            | Word::Proposal(_)
-            | Word::Vote(_)
-            | Word::VoteFor(_)
-            | Word::Acknowledged { .. } => self.keep_short(new, capacity),
+            Attestation::Stopped { .. } => drop(self.stopped.get_or_insert(new)),
+            Attestation::PrePrepare(_)
+            | Attestation::Prepare(_)
+            | Attestation::Commit(_)
+            | Attestation::NewView(_)
+            | Attestation::Began { .. }
+            | Attestation::Proposal(_)
+            | Attestation::Vote(_)
+            | Attestation::VoteFor(_)
+            | Attestation::Acknowledged { .. } => self.keep_short(new, capacity),
         }
     }
 
     fn keep_short(&mut self, new: Signed, capacity: usize) {
-        let Some(of) = about(&new.word) else { return };
-        if self.beside(of).any(|(_, known)| known.word == new.word) {
+        let Some(of) = about(&new.attestation) else { return };
+        if self.beside(of).any(|(_, known)| known.attestation == new.attestation) {
             return;
         }
         let place = self.said.partition_point(|(known, _)| *known <= of);
@@ -207,8 +213,8 @@ impl Peer {
 
 /// The long form of a vote, where its block is known.
 fn with_header(vote: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<Signed> {
-    let Word::Vote(block) = &vote.word else { return None };
+    let Attestation::Vote(block) = &vote.attestation else { return None };
     let at = headers.binary_search_by(|(view, hash, _)| (*view, *hash).cmp(&(block.view, block.block))).ok()?;
     let (_, _, header) = headers.get(at)?;
-    Some(Signed { word: Word::VoteFor(Box::new(header.clone())), signature: vote.signature })
+    Some(Signed { attestation: Attestation::VoteFor(Box::new(header.clone())), signature: vote.signature })
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(crate) use snapshots::{Checkpointed, Snapshots};
 pub(crate) use timers::{Pace, Timers};
 
-use super::epoch::change::{self, Nonsense};
+use super::epoch::change::{self, InvalidChange};
 use super::persist::Persist;
 use super::pool::Limits;
 use super::{Batch, Pool, Reply};
@@ -107,7 +107,12 @@ impl<H: Default> Kernel<H> {
     }
 
     /// The members of the next epoch, if the batch holds a valid reconfiguration. `void` receives each invalid one.
-    pub(crate) fn successors(&self, batch: &Batch, by_anybody: bool, void: impl FnMut(Nonsense)) -> Option<Membership> {
+    pub(crate) fn successors(
+        &self,
+        batch: &Batch,
+        by_anybody: bool,
+        void: impl FnMut(InvalidChange),
+    ) -> Option<Membership> {
         let bundles = batch.bundles().iter().map(|bundle| &**bundle);
         change::first(bundles, self.domain.configuration, &self.members, by_anybody, void)
     }

@@ -35,7 +35,8 @@ pub struct QuorumCertificate {
     pub certificate: Certificate,
 }
 
-/// A block with the hash of its batch in the batch's place: it shows what the block follows to whoever knows its hash.
+/// A block with the hash of its batch in the batch's place: it shows what the block follows to a node that knows its
+/// hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Header {
     /// The view that it was proposed in.

@@ -24,7 +24,7 @@ pub struct Value {
     hash: Hash256,
 }
 
-/// A value as it travels: its hash is computed by whoever receives it.
+/// A value as it travels: the receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,

@@ -11,7 +11,7 @@ use quorumscope_core::protocols::hotstuff::{
     Block, BlockId, HotStuff, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate,
     Vote, proposal_statement, timeout_statement, vote_statement,
 };
-use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{ClientId, NodeId, Term};
@@ -245,7 +245,7 @@ fn framed(message: &Message, means: &mut Means<'_, Replica>) -> Option<Message> 
     if !means.config.settings.evidence {
         return None;
     }
-    let vote = |block| Word::Vote(BlockId { view: *view, block });
+    let vote = |block| Attestation::Vote(BlockId { view: *view, block });
     frame(&domain(means), [vote(*block), vote(Hash256::of(&block.0))], means).map(Message::Evidence)
 }
 

@@ -12,11 +12,11 @@ use quorumscope_core::crypto::{Domain, Family, Hash256, Signature};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::history::Stop;
 use quorumscope_core::protocols::hybrid::rounds::{
-    Ack, Append, Committed, Decided, Link, Mark, Message as Round, Prepared, Rounds, Standing, Vote, Wish,
+    Ack, Append, ChainLink, Committed, Decided, Mark, Message as Round, Prepared, Rounds, StatusReport, Vote, Wish,
 };
 use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
 use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Subject, Value};
-use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Batch, Checkpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, Wall};
@@ -60,7 +60,7 @@ impl Deceive for Hybrid<Switches> {
             | Message::Alarms(_)
             | Message::Stop(_)
             | Message::Opened(_)
-            | Message::Where(_)
+            | Message::InPhase(_)
             | Message::Calm(_)
             | Message::Root(_)
             | Message::Evidence(_)
@@ -96,7 +96,7 @@ fn lie_in(era: u64, trick: Trick, message: &Message, means: &mut Means<'_, Repli
         | Message::Alarms(_)
         | Message::Stop(_)
         | Message::Opened(_)
-        | Message::Where(_)
+        | Message::InPhase(_)
         | Message::Calm(_)
         | Message::Root(_)
         | Message::Evidence(_)
@@ -200,7 +200,7 @@ fn hide_prepared(message: &Message, domain: &Domain, means: &mut Means<'_, Repli
         | Message::Bft(_)
         | Message::Alarms(_)
         | Message::Opened(_)
-        | Message::Where(_)
+        | Message::InPhase(_)
         | Message::Calm(_)
         | Message::Root(_)
         | Message::Evidence(_)
@@ -241,7 +241,7 @@ fn elsewhere(message: &Message, here: &Domain, means: &mut Means<'_, Replica>) -
         | Message::Opening(_)
         | Message::Bft(_)
         | Message::Opened(_)
-        | Message::Where(_)
+        | Message::InPhase(_)
         | Message::Calm(_)
         | Message::Root(_)
         | Message::Evidence(_)
@@ -271,9 +271,13 @@ fn inflate(message: &Message, domain: &Domain, means: &mut Means<'_, Replica>) -
         Round::Vote(vote) if vote.by == means.me => {
             voted(Vote { term: far(vote.term, means), ..vote.as_ref().clone() }, domain, means)
         }
-        Round::Standing(standing) => {
+        Round::StatusReport(standing) => {
             let committed = Sequence(standing.committed.0 + means.rng.below(FAR));
-            Message::Rounds(Round::Standing(Standing { term: far(standing.term, means), committed, ..*standing }))
+            Message::Rounds(Round::StatusReport(StatusReport {
+                term: far(standing.term, means),
+                committed,
+                ..*standing
+            }))
         }
         Round::Requests(_)
         | Round::Vote(_)
@@ -314,7 +318,7 @@ fn forge(message: &Message, domain: &Domain, means: &mut Means<'_, Replica>) -> 
         | Message::Bft(_)
         | Message::Alarms(_)
         | Message::Opened(_)
-        | Message::Where(_)
+        | Message::InPhase(_)
         | Message::Calm(_)
         | Message::Root(_)
         | Message::Evidence(_)
@@ -330,7 +334,7 @@ fn framed(message: &Message, domain: &Domain, means: &mut Means<'_, Replica>) ->
     if !means.config.settings.bft.evidence {
         return None;
     }
-    let said = |mark| Word::Acknowledged { mark, named: None };
+    let said = |mark| Attestation::Acknowledged { mark, named: None };
     let other = Mark { hash: Hash256::of(&ack.mark.hash.0), ..ack.mark };
     frame(domain, [said(ack.mark), said(other)], means).map(Message::Evidence)
 }
@@ -354,7 +358,7 @@ fn forged_prepared(known: Mark, domain: &Domain, means: &mut Means<'_, Replica>)
 
 /// A batch without requests is committed here.
 fn forged_decision(known: Mark, domain: &Domain, means: &mut Means<'_, Replica>) -> Message {
-    let link = Link::new(known.term, Sequence(known.sequence.0 + 1), known.hash, Batch::null());
+    let link = ChainLink::new(known.term, Sequence(known.sequence.0 + 1), known.hash, Batch::null());
     let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..known };
     let acks = acks(&Ack { mark, named: Some(mark), signature: NOBODYS }, domain, means);
     let committed = Arc::new(Committed { mark, acks });

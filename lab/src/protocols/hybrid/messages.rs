@@ -56,7 +56,7 @@ fn in_era(era: u64, message: &Message) -> MessageFace {
         Message::Opened(proof) => {
             MessageKind::Proof.face("Proof of what PBFT begins with", values![v = proof.decided.subject.view])
         }
-        Message::Where(phase) => {
+        Message::InPhase(phase) => {
             let phase = match phase {
                 Phase::Rounds => "two rounds",
                 Phase::Stopped => "stopped",
@@ -97,7 +97,7 @@ fn round(message: &Round) -> MessageFace {
             MessageKind::NewView.face("Term {term} begins", values![term = lead.term, votes, start]).in_term(lead.term)
         }
         Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
-        Round::Standing(status) => MessageKind::Question
+        Round::StatusReport(status) => MessageKind::Question
             .face("Status", values![term = status.term, stable = status.stable])
             .with(values![committed = status.committed, last = status.last])
             .in_term(status.term),

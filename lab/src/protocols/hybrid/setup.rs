@@ -104,7 +104,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         Message::Alarms(_) | Message::Calm(_) => "alarm",
         Message::Root(_) => "checkpoint",
         Message::Stop(_) | Message::Opened(_) => "stop",
-        Message::Where(_) | Message::Evidence(_) => "catch-up",
+        Message::InPhase(_) | Message::Evidence(_) => "catch-up",
         Message::Rounds(message) => match message {
             rounds::Message::Append(append) => return is_append(kind, append.links.is_empty()),
             rounds::Message::Ack(_) => "append-entries-reply",
@@ -113,7 +113,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
             rounds::Message::Vote(_) => "vote",
             rounds::Message::Lead(_) => "new-view",
             rounds::Message::Checkpoint(_) => "checkpoint",
-            rounds::Message::Standing(_)
+            rounds::Message::StatusReport(_)
             | rounds::Message::Decided(_)
             | rounds::Message::Stable(_)
             | rounds::Message::FetchLinks { .. }

@@ -11,7 +11,7 @@ use quorumscope_core::protocols::pbft::{
     Assigned, Committed, Decided, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Subject, Value,
     ViewChange, Vote,
 };
-use quorumscope_core::replica::evidence::Word;
+use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, NodeId, Sequence, Term};
@@ -149,7 +149,7 @@ fn elsewhere(message: &Message, means: &mut Means<'_, Replica>) -> Option<Messag
         Message::ViewChange(_)
         | Message::NewView(_)
         | Message::Requests(_)
-        | Message::Standing(_)
+        | Message::StatusReport(_)
         | Message::Committed(_)
         | Message::Stable(_)
         | Message::FetchValues(_)
@@ -168,7 +168,7 @@ fn inflate(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Mess
         Message::PrePrepare(said) => said.view,
         Message::Prepare(vote) | Message::Commit(vote) => vote.subject.view,
         Message::ViewChange(change) => change.view,
-        Message::Standing(standing) => standing.view,
+        Message::StatusReport(standing) => standing.view,
         Message::Requests(_)
         | Message::Checkpoint(_)
         | Message::NewView(_)
@@ -185,10 +185,10 @@ fn inflate(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Mess
     let view = Term(view.0.saturating_add(1 + means.rng.below(FAR)).min(Term::MAX.0));
     let domain = domain(means);
     let lie = match message {
-        Message::Standing(standing) => {
+        Message::StatusReport(standing) => {
             let mut standing = standing.clone();
             (standing.view, standing.executed) = (view, Sequence(standing.executed.0 + means.rng.below(FAR)));
-            Message::Standing(standing)
+            Message::StatusReport(standing)
         }
         Message::PrePrepare(said) => {
             let subject = Subject { view, ..said.subject() };
@@ -233,7 +233,7 @@ fn forge(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Messag
         | Message::NewView(_)
         | Message::PrePrepare(_)
         | Message::Requests(_)
-        | Message::Standing(_)
+        | Message::StatusReport(_)
         | Message::Committed(_)
         | Message::Stable(_)
         | Message::FetchValues(_)
@@ -255,7 +255,7 @@ fn framed(message: &Message, means: &mut Means<'_, Replica>) -> Option<Message> 
         return None;
     }
     let other = Subject { hash: Value::null().hash(), ..*subject };
-    let words = [Word::Commit(*subject), Word::Commit(other)];
+    let words = [Attestation::Commit(*subject), Attestation::Commit(other)];
     frame(&domain(means), words, means).map(Message::Evidence)
 }
 

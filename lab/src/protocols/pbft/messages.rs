@@ -37,7 +37,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
                 .in_term(begun.view)
                 .says("{from} shows {to} that view {v} begins")
         }
-        Message::Standing(status) => MessageKind::Question
+        Message::StatusReport(status) => MessageKind::Question
             .face("Status", values![view = status.view, stable = status.stable, executed = status.executed])
             .in_term(status.view),
         Message::Committed(proof) => MessageFace {

@@ -71,7 +71,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         Message::NewView(_) => "new-view",
         Message::Later { message, .. } => return is_kind(kind, message),
         Message::Epoch(message) => epoch_kind(message),
-        Message::Standing(_)
+        Message::StatusReport(_)
         | Message::Committed(_)
         | Message::Stable(_)
         | Message::FetchValues(_)
@@ -85,7 +85,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
 /// The kind of a message about epochs, in every protocol that has them.
 pub(crate) fn epoch_kind(message: &epoch::Message) -> &'static str {
     match message {
-        epoch::Message::Word(_) => "checkpoint",
-        epoch::Message::Links(_) | epoch::Message::Here { .. } => "catch-up",
+        epoch::Message::EndVote(_) => "checkpoint",
+        epoch::Message::Proofs(_) | epoch::Message::Here { .. } => "catch-up",
     }
 }

@@ -4,8 +4,8 @@ use super::*;
 use crate::trace::why::Explanation;
 use quorumscope_core::event::{ChangeFate, ChangeRefusal, Limit, SnapshotReason, TransferRefusal};
 use quorumscope_core::event::{FollowerReason, IgnoreReason, Refusal, TimerReason};
+use quorumscope_core::membership::InvalidChange;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::membership::Nonsense;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{LogIndex, NodeId, Span};
 
@@ -177,7 +177,7 @@ fn one_of_each() -> Vec<Event> {
         Event::MembershipActs { index, members: observed(NodeId(3)).into() },
         Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
         Event::MembershipActs { index, members: observed(NODE).into() },
-        Event::ChangeRefused { reason: ChangeRefusal::Nonsense(Nonsense::IsObserver(NODE)) },
+        Event::ChangeRefused { reason: ChangeRefusal::Invalid(InvalidChange::IsObserver(NODE)) },
     ]);
     events
 }

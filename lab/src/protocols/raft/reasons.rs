@@ -171,7 +171,7 @@ pub(super) fn change(refusal: ChangeRefusal, out: &mut Description) -> &mut Desc
         ChangeRefusal::NotCaughtUp(other) => {
             with!(out, other).reason("{other} has not caught up").because(basis::CAUGHT_UP).by(&[Rule::PromoteCaughtUp])
         }
-        ChangeRefusal::Nonsense(reason) => with!(out, reason = reason.to_string()),
+        ChangeRefusal::Invalid(reason) => with!(out, reason = reason.to_string()),
     }
 }
 

@@ -72,7 +72,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .shows("n", sequence)
             .shows("voters", voters)
             .step(&EPOCH, Term(0), epoch.saturating_add(1), 0),
-        Event::LinkSigned { epoch, sequence } => with!(out, epoch, sequence)
+        Event::ProofSigned { epoch, sequence } => with!(out, epoch, sequence)
             .says("{node} took a snapshot after {sequence} and signs the certificate for epoch {epoch}.")
             .detail("{node} signs the certificate for epoch {epoch}")
             .because(CERTIFICATE)
@@ -102,7 +102,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
                     .headline("{node} has no vote in epoch {epoch}: {voters} vote; {may}"),
             }
         }
-        Event::LinkRefused { from } => with!(out, from)
+        Event::ProofRefused { from } => with!(out, from)
             .says("{node} refused an epoch certificate of {from}: it is out of order, or lacks a quorum.")
             .headline("{node} refused an epoch certificate of {from}")
             .because(CERTIFICATE)

@@ -9,10 +9,10 @@ use crate::trace::face::{MessageFace, MessageKind};
 
 pub(crate) fn epoch(message: &Message) -> MessageFace {
     match message {
-        Message::Word(end) => MessageKind::Checkpoint
+        Message::EndVote(end) => MessageKind::Checkpoint
             .face(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
             .with(values![n = end.checkpoint.sequence, d = end.checkpoint.snapshot]),
-        Message::Links(links) => match links.last() {
+        Message::Proofs(links) => match links.last() {
             Some(link) => MessageKind::Proof
                 .face("Certificates up to epoch {epoch}", values![epoch = link.epoch, n = link.checkpoint.sequence])
                 .with(&[("voters", &link.members.voters), ("signed by", &Vec::from_iter(link.certificate.voters()))]),

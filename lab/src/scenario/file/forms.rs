@@ -106,7 +106,10 @@ fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64,
 macro_rules! form {
     ($name:ident, $type:ty, |$from:ident| $read:expr, |$value:ident| $write:expr) => {
         pub(crate) mod $name {
-            #[allow(clippy::wildcard_imports, reason = "the expressions of a form are written in the parent module")]
+            #[allow(
+                clippy::wildcard_imports,
+                reason = "the expressions of a form are written in the parent module"
+            )]
             use super::*;
 
             type Type = $type;

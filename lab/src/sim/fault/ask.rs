@@ -11,7 +11,7 @@ use quorumscope_core::machine::range_of;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{Input, ReadHow};
 use quorumscope_core::record::{Body, Command, Endpoint};
-use quorumscope_core::replica::epoch::Nonsense;
+use quorumscope_core::replica::epoch::InvalidChange;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
@@ -115,7 +115,7 @@ impl<P: Subject> World<P> {
         }
         let index = self.require(node, &[Liveness::Up], "only a running node takes a change of members")?;
         if self.epoch_of(index).is_some() {
-            return Err(CommandError::Value(Nonsense::VotersOnly.to_string()));
+            return Err(CommandError::Value(InvalidChange::VotersOnly.to_string()));
         }
         self.admit(command);
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();

@@ -8,7 +8,7 @@ use super::cluster::{Weather, World, ms, n};
 use crate::crypto::Identity;
 use crate::membership::MembershipChange;
 use crate::replica::Bundle;
-use crate::replica::epoch::{self, Nonsense, Request};
+use crate::replica::epoch::{self, InvalidChange, Request};
 use crate::replica::request::OPERATOR;
 use crate::replica::testing::{CLUSTER, TestSigner};
 use crate::rules::Rule;
@@ -181,12 +181,12 @@ fn a_change_that_makes_no_sense_does_nothing() {
     world.ask_often(1, 21..=30);
     world.run(ms(300));
     assert_eq!((world.unanswered(), world.epoch(1)), (0, 0));
-    let void = |wanted: Nonsense| {
+    let void = |wanted: InvalidChange| {
         let is = |event: &&epoch::Event| **event == epoch::Event::ChangeVoid { reason: wanted };
         world.node(1).of_epochs.iter().filter(is).count()
     };
-    assert_eq!(void(Nonsense::IsNoVoter(n(9))), 1);
-    assert_eq!(void(Nonsense::OtherEpoch { meant: 7, now: 0 }), 1);
+    assert_eq!(void(InvalidChange::IsNoVoter(n(9))), 1);
+    assert_eq!(void(InvalidChange::OtherEpoch { meant: 7, now: 0 }), 1);
     world.check_order(5);
 }
 

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::super::Message;
 use super::cluster::World;
 use super::{liars, random};
-use crate::protocols::hotstuff::accuse::said_in_hotstuff;
+use crate::protocols::hotstuff::accuse::attestations_in_hotstuff;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::Gathered;
 
@@ -18,7 +18,7 @@ fn gather(world: &World) -> Gathered {
         if let Message::Proposal(proposal) = message {
             gathered.show(proposal.block.header());
         }
-        said_in_hotstuff(message, *from, &mut |by, signed| gathered.take(&domain, by, signed));
+        attestations_in_hotstuff(message, *from, &mut |by, signed| gathered.take(&domain, by, signed));
     }
     gathered
 }
@@ -33,7 +33,7 @@ fn liars_are_convicted_and_nobody_else() {
         let world = liars::run(nodes, count, seed, true);
         let (domain, names) = (world.config.domain(), &world.liars.names);
         let gathered = gather(&world);
-        words += gathered.words();
+        words += gathered.attestations();
         let verdicts = gathered.convicted(&domain);
         assert!(verdicts.keys().all(|node| names.contains(node)), "seed {seed}: {verdicts:?} of {names:?}");
         let found = gathered.watched(&domain, 64);
@@ -62,7 +62,7 @@ proptest! {
         let (nodes, count) = if seven == 0 { (7, 2) } else { (4, 1) };
         let world = if lying { liars::run(nodes, count, seed, true) } else { random::run(nodes, seed, true) };
         let (gathered, names) = (gather(&world), &world.liars.names);
-        prop_assert!(gathered.words() > 0);
+        prop_assert!(gathered.attestations() > 0);
         let verdicts = gathered.convicted(&world.config.domain());
         prop_assert!(verdicts.keys().all(|node| names.contains(node)), "{verdicts:?} of {names:?}");
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};
 use super::cluster::{Weather, World, ms, n};
-use crate::replica::epoch::{self, Link, link};
+use crate::replica::epoch::{self, EpochProof, proof};
 use crate::replica::testing::{TestSigner, bundle};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk};
 
@@ -102,26 +102,26 @@ impl World {
 }
 
 impl World {
-    /// Another end for each peer, and links to an epoch that is the liar's alone.
+    /// Another end for each peer, and proofs to an epoch that is the liar's alone.
     fn lie_about_epochs(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
         let domain = |epoch| Domain { configuration: epoch, instance: epoch, ..self.config.domain() };
-        let sign = |checkpoint: &Checkpoint, epoch| sign(from, &link::statement(checkpoint, &domain(epoch)));
+        let sign = |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
         let lie = match message {
-            epoch::Message::Word(mut word) => {
-                word.checkpoint.digest.0 ^= u64::from(to.0);
-                word.signature = sign(&word.checkpoint, word.epoch);
-                epoch::Message::Word(word)
+            epoch::Message::EndVote(mut vote) => {
+                vote.checkpoint.digest.0 ^= u64::from(to.0);
+                vote.signature = sign(&vote.checkpoint, vote.epoch);
+                epoch::Message::EndVote(vote)
             }
-            epoch::Message::Links(links) => {
-                let forge = |link: &Arc<Link>| {
+            epoch::Message::Proofs(proofs) => {
+                let forge = |proof: &Arc<EpochProof>| {
                     let members = Membership::of(vec![from]);
                     let membership = Checkpoint::membership_hash(&members);
-                    let checkpoint = Checkpoint { membership, ..link.checkpoint };
-                    let signed = [(from, sign(&checkpoint, link.epoch))];
+                    let checkpoint = Checkpoint { membership, ..proof.checkpoint };
+                    let signed = [(from, sign(&checkpoint, proof.epoch))];
                     let certificate = Certificate::of(signed.into_iter(), 1);
-                    Arc::new(Link { epoch: link.epoch, checkpoint, members, certificate })
+                    Arc::new(EpochProof { epoch: proof.epoch, checkpoint, members, certificate })
                 };
-                epoch::Message::Links(links.iter().map(forge).collect())
+                epoch::Message::Proofs(proofs.iter().map(forge).collect())
             }
             here @ epoch::Message::Here { .. } => here,
         };

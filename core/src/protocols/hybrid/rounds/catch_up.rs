@@ -1,6 +1,6 @@
 //! How does a replica get what it has missed?
 //!
-//! Whoever waits for something says where it stands, now and then; its peers
+//! A waiting replica reports its progress, now and then; its peers
 //! answer with what is missing there: how the term began, committed links with
 //! their proof, the leader's history, the proof of a checkpoint. All that counts
 //! in an answer proves itself, so anybody may give it. Each peer is answered
@@ -9,8 +9,8 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored};
-use super::link::Link;
-use super::message::{Decided, Message, Standing};
+use super::link::ChainLink;
+use super::message::{Decided, Message, StatusReport};
 use super::{Effects, PER_ANSWER, Rounds};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
@@ -36,14 +36,14 @@ impl<R: Rules> Rounds<R> {
         if self.waits() {
             out.note(|| Event::AskedForMissing { committed: self.committed }.into());
         }
-        let standing = Standing {
+        let report = StatusReport {
             term: self.term,
             active: self.active && self.rooted,
             stable: self.low(),
             committed: self.committed,
             last: if self.rooted { self.chain.last() } else { self.committed },
         };
-        self.broadcast(&Message::Standing(standing), None, out);
+        self.broadcast(&Message::StatusReport(report), None, out);
         if self.wished > self.term && !self.is_silent() {
             self.say_wishes(out);
         }
@@ -70,8 +70,8 @@ impl<R: Rules> Rounds<R> {
         Span(self.config.settings.retransmit.0 / 2)
     }
 
-    pub(super) fn on_standing(&mut self, now: Now, from: NodeId, standing: &Standing, out: &mut Effects) {
-        let Standing { term, active, stable, committed, last } = *standing;
+    pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
+        let StatusReport { term, active, stable, committed, last } = *report;
         if committed >= Sequence::MAX || last >= Sequence::MAX {
             return self.ignore(from, Ignored::Malformed, out);
         }
@@ -112,7 +112,7 @@ impl<R: Rules> Rounds<R> {
                 return;
             }
             let through = committed.mark.sequence;
-            let links: Vec<Arc<Link>> =
+            let links: Vec<Arc<ChainLink>> =
                 self.chain.following(after).take_while(|link| link.sequence() <= through).cloned().collect();
             count += links.len();
             bytes += links.iter().map(|link| link.batch().bytes()).sum::<u64>();
@@ -133,7 +133,7 @@ impl<R: Rules> Rounds<R> {
         let linked = links
             .windows(2)
             .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
-        let rest: Vec<Arc<Link>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
+        let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
         let continues = rest.first().is_some_and(|first| {
             first.sequence() == self.committed.next() && self.chain.hash_at(self.committed) == Some(first.previous())
         });

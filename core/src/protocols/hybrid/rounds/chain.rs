@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
 use crate::types::Sequence;
 
@@ -16,9 +16,9 @@ use crate::types::Sequence;
 pub(super) struct Chain {
     base: Sequence,
     base_hash: Hash256,
-    links: VecDeque<Arc<Link>>,
+    links: VecDeque<Arc<ChainLink>>,
     /// Truncated after they were acknowledged.
-    kept: Vec<Arc<Link>>,
+    kept: Vec<Arc<ChainLink>>,
 }
 
 impl Chain {
@@ -40,7 +40,7 @@ impl Chain {
         usize::try_from(sequence.0.checked_sub(self.base.0 + 1)?).ok()
     }
 
-    pub(super) fn get(&self, sequence: Sequence) -> Option<&Arc<Link>> {
+    pub(super) fn get(&self, sequence: Sequence) -> Option<&Arc<ChainLink>> {
         self.links.get(self.place(sequence)?)
     }
 
@@ -55,7 +55,7 @@ impl Chain {
     }
 
     /// Adds a link at the end. Returns false where it does not continue the row.
-    pub(super) fn push(&mut self, link: Arc<Link>) -> bool {
+    pub(super) fn push(&mut self, link: Arc<ChainLink>) -> bool {
         let continues = link.sequence() == self.last().next() && link.previous() == self.tip();
         if continues {
             self.links.push_back(link);
@@ -64,17 +64,17 @@ impl Chain {
     }
 
     /// Removes all after this place, and keeps those of them up to `acknowledged` aside.
-    pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<Link>> {
+    pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<ChainLink>> {
         let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
-        let removed: Vec<Arc<Link>> = self.links.drain(from..).collect();
-        let worth = |link: &&Arc<Link>| acknowledged.is_some_and(|through| link.sequence() <= through);
-        let kept: Vec<Arc<Link>> = removed.into_iter().filter(|link| worth(&link)).collect();
+        let removed: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
+        let worth = |link: &&Arc<ChainLink>| acknowledged.is_some_and(|through| link.sequence() <= through);
+        let kept: Vec<Arc<ChainLink>> = removed.into_iter().filter(|link| worth(&link)).collect();
         self.kept.extend(kept.iter().cloned());
         kept
     }
 
     /// Takes up a link that was kept aside.
-    pub(super) fn keep(&mut self, link: Arc<Link>) {
+    pub(super) fn keep(&mut self, link: Arc<ChainLink>) {
         self.kept.push(link);
     }
 
@@ -99,7 +99,7 @@ impl Chain {
     }
 
     /// Those after this place, in order.
-    pub(super) fn following(&self, after: Sequence) -> impl Iterator<Item = &Arc<Link>> {
+    pub(super) fn following(&self, after: Sequence) -> impl Iterator<Item = &Arc<ChainLink>> {
         let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
         self.links.range(from..)
     }
@@ -112,16 +112,16 @@ impl Chain {
 
     /// All links, in whatever row.
     #[cfg(test)]
-    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Link>> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<ChainLink>> {
         self.kept.iter().chain(&self.links)
     }
 
-    fn find(&self, hash: Hash256) -> Option<&Arc<Link>> {
+    fn find(&self, hash: Hash256) -> Option<&Arc<ChainLink>> {
         self.kept.iter().chain(&self.links).find(|link| link.hash() == hash)
     }
 
     /// The links after `after` that lead to this history, as far as all of them are held in whatever row.
-    pub(super) fn path(&self, mut hash: Hash256, after: Sequence) -> Option<Vec<Arc<Link>>> {
+    pub(super) fn path(&self, mut hash: Hash256, after: Sequence) -> Option<Vec<Arc<ChainLink>>> {
         let mut path = Vec::new();
         loop {
             let link = self.find(hash)?;
@@ -144,11 +144,11 @@ mod tests {
     use crate::replica::Batch;
     use crate::types::{Term, Wall};
 
-    fn row(origin: u64, after: &Chain, count: u64) -> Vec<Arc<Link>> {
+    fn row(origin: u64, after: &Chain, count: u64) -> Vec<Arc<ChainLink>> {
         let (mut previous, mut links) = (after.tip(), Vec::new());
         for sequence in (after.last().0 + 1..).take(count as usize) {
             let batch = Batch::new(Some(Wall(sequence)), Vec::new());
-            let link = Arc::new(Link::new(Term(origin), Sequence(sequence), previous, batch));
+            let link = Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch));
             previous = link.hash();
             links.push(link);
         }
@@ -176,7 +176,7 @@ mod tests {
         let mut chain = Chain::after(Sequence(4), Hash256([4; 32]));
         let links = row(1, &chain, 2);
         assert!(!chain.push(Arc::clone(&links[1])));
-        let elsewhere = Link::new(Term(1), Sequence(5), Hash256::ZERO, Batch::null());
+        let elsewhere = ChainLink::new(Term(1), Sequence(5), Hash256::ZERO, Batch::null());
         assert!(!chain.push(Arc::new(elsewhere)));
         assert!(chain.push(Arc::clone(&links[0])));
         chain.forget(Sequence(5), links[0].hash());

@@ -7,7 +7,7 @@
 //! that becomes an entry. Its requests wait for the next epoch. The state there is
 //! made whatever the interval, with the new members, and is no checkpoint of this
 //! instance. Which link it is can be read from the links, so nothing is written.
-//! Whoever is there votes and acknowledges on, so that others get there; it
+//! A node that is there votes and acknowledges on, so that others get there; it
 //! proposes nothing and loses no patience.
 //!
 //! **When one is proposed.** Not while its replica feels threatened: then a change
@@ -16,18 +16,18 @@
 //! threat by itself.
 //!
 //! **The beginning.** The state that the epoch begins with is its stable checkpoint.
-//! Whoever lacks it acknowledges nothing, and fetches it from those who have
+//! A node that lacks it acknowledges nothing, and fetches it from those who have
 //! signed it, whether they vote or not.
 
 use std::sync::Arc;
 
-use super::link::Link;
+use super::link::ChainLink;
 use super::message::{Message, Stable};
 use super::{Effects, Event, Rounds};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocols::hybrid::config::{MAX_ERA, era_of};
-use crate::replica::epoch::change::{self, Nonsense};
+use crate::replica::epoch::change::{self, InvalidChange};
 use crate::replica::epoch::{self};
 use crate::replica::{Bundle, Checkpoint, Transfer};
 use crate::rules::{Rule, Rules};
@@ -59,7 +59,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Takes note of a link that is executed, or was before a restart: it may be the end.
-    pub(super) fn look_for_change(&mut self, link: &Link, void: impl FnMut(Nonsense)) {
+    pub(super) fn look_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
         let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
         if self.ended.is_none() && looks {
             let next = self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void);
@@ -68,7 +68,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// The same, told to people.
-    pub(super) fn execute_change(&mut self, link: &Link, out: &mut Effects) {
+    pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
         let was_over = self.ended.is_some();
         self.look_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
         if let Some((sequence, members)) = self.ended.as_ref().filter(|_| !was_over) {
@@ -120,7 +120,7 @@ impl<R: Rules> Rounds<R> {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
-    /// Whoever begins an epoch without its state fetches that: it knows the proof, and who has signed it.
+    /// A node that begins an epoch without its state fetches that: it knows the proof, and who has signed it.
     pub(super) fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
         let known = self.stable.as_ref() == Some(&root);
@@ -146,7 +146,7 @@ impl<R: Rules> Rounds<R> {
     /// For a restart: the end is among what is committed after the stable checkpoint, if anywhere.
     pub(super) fn recall_end(&mut self) {
         let committed = self.committed;
-        let links: Vec<Arc<Link>> = self.chain.following(self.low()).cloned().collect();
+        let links: Vec<Arc<ChainLink>> = self.chain.following(self.low()).cloned().collect();
         for link in links.iter().take_while(|link| link.sequence() <= committed) {
             self.look_for_change(link, |_| ());
         }

@@ -1,9 +1,9 @@
 //! How does a replica forget what all have, and how does one get a state that it cannot compute any more?
 //!
 //! After each so many links a replica signs the hash of its state *with the
-//! chain hash*: whoever installs the state goes on with the history. A quorum of
+//! chain hash*: a node that installs the state goes on with the history. A quorum of
 //! equal words makes the checkpoint stable; the links and the log before it go.
-//! Whoever fell behind fetches the proven snapshot in chunks (`replica::transfer`).
+//! A node that fell behind fetches the proven snapshot in chunks (`replica::transfer`).
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl<R: Rules> Rounds<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         if self.is_end(sequence) {
-            // No checkpoint of this instance: whoever took it for one would not know that it is the last.
+            // No checkpoint of this instance: a node that took it for one would not know that it is the last.
             self.snapshots.end = Some(made);
             return;
         }

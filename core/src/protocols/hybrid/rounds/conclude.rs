@@ -1,7 +1,7 @@
 //! How does a stopped instance end for a replica?
 //!
 //! It is decided which history goes on. The replica executes it without a commit
-//! certificate: the decision stands in its place. What it lacks it fetches by
+//! certificate: the decision replaces it. What it lacks it fetches by
 //! hash, as at the beginning of a term. Then another protocol takes over, and
 //! this one answers those alone who lack a part of its history.
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use super::message::{Committed, Lead, Prepared, Stable};
 use crate::crypto::Hash256;
 use crate::protocols::hybrid::history::Stop;
@@ -43,9 +43,9 @@ pub struct HardState {
     /// In a write: links after this place go.
     pub cut: Option<Sequence>,
     /// The links after the stable checkpoint; in a write, new ones.
-    pub links: Vec<Arc<Link>>,
+    pub links: Vec<Arc<ChainLink>>,
     /// Links that were acknowledged and truncated; in a write, new ones.
-    pub kept: Vec<Arc<Link>>,
+    pub kept: Vec<Arc<ChainLink>>,
 }
 
 impl HardState {
@@ -83,8 +83,8 @@ mod tests {
     use super::*;
     use crate::replica::Batch;
 
-    fn link(origin: u64, sequence: u64) -> Arc<Link> {
-        Arc::new(Link::new(Term(origin), Sequence(sequence), Hash256::ZERO, Batch::null()))
+    fn link(origin: u64, sequence: u64) -> Arc<ChainLink> {
+        Arc::new(ChainLink::new(Term(origin), Sequence(sequence), Hash256::ZERO, Batch::null()))
     }
 
     #[test]

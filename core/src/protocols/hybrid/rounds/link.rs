@@ -1,6 +1,6 @@
 //! What is replicated, and what is signed of it?
 //!
-//! A [`Link`] is a batch with its place and the hash of all before it, so that
+//! A [`ChainLink`] is a batch with its place and the hash of all before it, so that
 //! one hash names a whole history. A [`Mark`] is a link in a term: what
 //! acknowledgements, votes and certificates speak of. The term of a mark is that
 //! of the leader which had it acknowledged; the link keeps the one in which it
@@ -16,7 +16,7 @@ use crate::types::{Sequence, Term};
 /// One place of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
-pub struct Link {
+pub struct ChainLink {
     origin: Term,
     sequence: Sequence,
     previous: Hash256,
@@ -24,7 +24,7 @@ pub struct Link {
     hash: Hash256,
 }
 
-/// A link as it travels: its hash is computed by whoever receives it.
+/// A link as it travels: the receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,
@@ -33,19 +33,19 @@ struct Parts {
     batch: Batch,
 }
 
-impl From<Parts> for Link {
+impl From<Parts> for ChainLink {
     fn from(Parts { origin, sequence, previous, batch }: Parts) -> Self {
         Self::new(origin, sequence, previous, batch)
     }
 }
 
-impl From<Link> for Parts {
-    fn from(Link { origin, sequence, previous, batch, .. }: Link) -> Self {
+impl From<ChainLink> for Parts {
+    fn from(ChainLink { origin, sequence, previous, batch, .. }: ChainLink) -> Self {
         Self { origin, sequence, previous, batch }
     }
 }
 
-impl Link {
+impl ChainLink {
     /// A batch that a leader puts behind the history of hash `previous`.
     #[must_use]
     pub fn new(origin: Term, sequence: Sequence, previous: Hash256, batch: Batch) -> Self {
@@ -105,16 +105,16 @@ mod tests {
 
     #[test]
     fn a_links_hash_is_of_all_that_it_holds_and_of_all_before_it() {
-        let link = Link::new(Term(1), Sequence(2), Hash256::ZERO, batch(3));
+        let link = ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, batch(3));
         let others = [
-            Link::new(Term(2), Sequence(2), Hash256::ZERO, batch(3)),
-            Link::new(Term(1), Sequence(3), Hash256::ZERO, batch(3)),
-            Link::new(Term(1), Sequence(2), Hash256([1; 32]), batch(3)),
-            Link::new(Term(1), Sequence(2), Hash256::ZERO, batch(4)),
+            ChainLink::new(Term(2), Sequence(2), Hash256::ZERO, batch(3)),
+            ChainLink::new(Term(1), Sequence(3), Hash256::ZERO, batch(3)),
+            ChainLink::new(Term(1), Sequence(2), Hash256([1; 32]), batch(3)),
+            ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, batch(4)),
         ];
         assert!(others.iter().all(|other| other.hash() != link.hash()));
         let bytes = postcard::to_allocvec(&link).unwrap();
-        assert_eq!(postcard::from_bytes::<Link>(&bytes).unwrap(), link);
+        assert_eq!(postcard::from_bytes::<ChainLink>(&bytes).unwrap(), link);
     }
 
     #[test]

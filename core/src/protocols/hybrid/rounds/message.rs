@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use crate::crypto::{Claim, Domain, Hash256, Identity, Signature, Statement};
 use crate::quorum::Byzantine;
 use crate::replica::epoch::Root;
@@ -29,7 +29,7 @@ pub struct Ack {
     pub mark: Mark,
     /// What its highest prepare certificate is of.
     pub named: Option<Mark>,
-    /// Of whoever says it.
+    /// The signer's signature.
     pub signature: Signature,
 }
 
@@ -81,7 +81,7 @@ impl Prepared {
 }
 
 impl Committed {
-    /// Whether a quorum names it, signatures apart. `own_term`: only what was named in its own term counts. Whoever
+    /// Whether a quorum names it, signatures apart. `own_term`: only what was named in its own term counts. A node that
     /// names it later may have voted in between without it.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine, own_term: bool) -> bool {
@@ -101,7 +101,7 @@ pub struct Append {
     /// The leader has what it asks for, itself: it says so as everybody else does.
     pub ack: Ack,
     /// The end of that history, as far as the leader believes that it is missing.
-    pub links: Vec<Arc<Link>>,
+    pub links: Vec<Arc<ChainLink>>,
     /// The leader's highest prepare certificate, where it is news.
     pub prepared: Option<Arc<Prepared>>,
     /// The newest commit certificate, where it is news.
@@ -113,7 +113,7 @@ pub struct Append {
 pub struct Wish {
     /// This one or a later one.
     pub term: Term,
-    /// Of whoever wishes.
+    /// The signature of the replica that asks.
     pub signature: Signature,
 }
 
@@ -238,9 +238,9 @@ impl Stable {
     }
 }
 
-/// Where a replica stands: whoever knows more sends it.
+/// A replica's progress. A peer that is ahead answers with what the replica lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Standing {
+pub struct StatusReport {
     /// Its term.
     pub term: Term,
     /// Whether it knows how that term began.
@@ -257,7 +257,7 @@ pub struct Standing {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
     /// In order.
-    pub links: Vec<Arc<Link>>,
+    pub links: Vec<Arc<ChainLink>>,
     /// Of the last of them.
     pub committed: Arc<Committed>,
 }
@@ -271,16 +271,17 @@ pub enum Message {
     Append(Box<Append>),
     /// For the leader.
     Ack(Box<Ack>),
-    /// Wishes of several, the sender's among them: who sees f+1 joins, whoever sends them.
+    /// Wishes of several, the sender's among them: who sees f+1 joins, no matter which peer sends them.
     Wishes(Vec<(NodeId, Wish)>),
     /// For the term's leader.
     Vote(Arc<Vote>),
-    /// The leader's first message of a term, from whoever has it.
+    /// The leader's first message of a term, from a node that has it.
     Lead(Arc<Lead>),
     /// A word for a checkpoint.
     Checkpoint(Box<(Sealed, Signature)>),
     /// Asks for whatever is missing.
-    Standing(Standing),
+    #[serde(rename = "Standing")]
+    StatusReport(StatusReport),
     /// Answers it.
     Decided(Box<Decided>),
     /// Answers it where the links are gone.
@@ -293,14 +294,14 @@ pub enum Message {
         after: Sequence,
     },
     /// Answers it.
-    Links(Vec<Arc<Link>>),
+    Links(Vec<Arc<ChainLink>>),
     /// Asks for a part of a snapshot.
     FetchChunk(FetchChunk),
     /// A part of a snapshot.
     Chunk(Box<Chunk>),
 }
 
-fn bodies(links: &[Arc<Link>], cluster: u64, claims: &mut Vec<Claim>) {
+fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<Claim>) {
     links.iter().for_each(|link| link.batch().claims(cluster, claims));
 }
 
@@ -336,7 +337,7 @@ impl Message {
             }
             Self::Stable(stable) => stable.claims(domain, claims),
             Self::Links(links) => bodies(links, domain.cluster, claims),
-            Self::Standing(_) | Self::FetchLinks { .. } | Self::FetchChunk(_) | Self::Chunk(_) => {}
+            Self::StatusReport(_) | Self::FetchLinks { .. } | Self::FetchChunk(_) | Self::Chunk(_) => {}
         }
     }
 }

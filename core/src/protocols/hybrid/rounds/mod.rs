@@ -53,9 +53,9 @@ use std::sync::Arc;
 
 pub use event::Event;
 pub use hard::HardState;
-pub use link::{Link, Mark};
+pub use link::{ChainLink, Mark};
 pub use message::{
-    Ack, Append, Committed, Decided, Lead, Message, Prepared, Sealed, Stable, Standing, Vote, Wish, vote_statement,
+    Ack, Append, Committed, Decided, Lead, Message, Prepared, Sealed, Stable, StatusReport, Vote, Wish, vote_statement,
 };
 
 pub use status::{LinkStatus, Replica};
@@ -121,7 +121,7 @@ pub struct Rounds<R: Rules = AllOn> {
     /// The leader's own acknowledgements that are on their way to the disk.
     own_acks: VecDeque<(Ticket, Ack)>,
     /// The leader's links that are not sent yet, and whether it has anything to say.
-    unsent: Vec<Arc<Link>>,
+    unsent: Vec<Arc<ChainLink>>,
     has_news: bool,
     /// The newest certificates that it has told all.
     told: (Option<Mark>, Option<Mark>),
@@ -298,7 +298,7 @@ impl<R: Rules> Rounds<R> {
             Message::Vote(vote) => self.on_vote(now, from, &vote, out),
             Message::Lead(lead) => self.on_lead(now, from, &lead, out),
             Message::Checkpoint(said) => self.on_checkpoint(now, from, said.0, said.1, out),
-            Message::Standing(standing) => self.on_standing(now, from, &standing, out),
+            Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
             Message::Decided(decided) => self.on_decided(now, from, *decided, out),
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
             Message::FetchLinks { hash, after } => self.on_fetch_links(now, from, hash, after, out),
@@ -308,7 +308,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// What every step ends with. For an executor that does everything at once more may follow from that.
+    /// What every step ends with. For an immediate executor more may follow from that.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
             self.snapshots.restore_ready(&mut self.kernel, out);

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::hard::HardState;
-use super::link::Link;
+use super::link::ChainLink;
 use crate::replica::persist;
 use crate::types::Sequence;
 
@@ -19,7 +19,7 @@ impl Persist {
     }
 
     /// Links after this place go, but for those that are kept aside.
-    pub(super) fn cut(&mut self, after: Sequence, kept: Vec<Arc<Link>>) {
+    pub(super) fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>) {
         let hard = self.hard();
         hard.links.retain(|link| link.sequence() <= after);
         hard.cut = Some(hard.cut.map_or(after, |cut| cut.min(after)));

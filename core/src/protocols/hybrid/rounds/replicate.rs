@@ -3,7 +3,7 @@
 //! Two pipelined rounds. The leader appends a link and says that it has it;
 //! followers acknowledge the history to the leader. Acknowledgements of a
 //! quorum are a *prepare certificate*: it goes out with the next append, and
-//! whoever holds it durably names it in its next acknowledgement. A quorum that
+//! a node that holds it durably names it in its next acknowledgement. A quorum that
 //! names one makes the *commit certificate*, and only on that anybody applies.
 //!
 //! One round is not enough. With n = 4 a leader that lies sends A to one
@@ -18,7 +18,7 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored, Refusal};
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use super::message::{Ack, Append, Committed, Message, Prepared};
 use super::{Effects, Rounds};
 use crate::replica::epoch::change;
@@ -104,7 +104,7 @@ impl<R: Rules> Rounds<R> {
 
     /// The stamp of the last link.
     pub(super) fn tip_time(&self) -> Option<Wall> {
-        let of = |link: &Arc<Link>| link.batch().log_time();
+        let of = |link: &Arc<ChainLink>| link.batch().log_time();
         self.chain.get(self.chain.last()).and_then(of).or(self.kernel.log_time)
     }
 
@@ -112,7 +112,7 @@ impl<R: Rules> Rounds<R> {
         let tolerance = &self.config.settings.tolerance;
         let stamp = self.tip_time().map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
         let (term, sequence) = (self.term, self.chain.last().next());
-        let link = Arc::new(Link::new(term, sequence, self.chain.tip(), Batch::new(Some(stamp), bundles)));
+        let link = Arc::new(ChainLink::new(term, sequence, self.chain.tip(), Batch::new(Some(stamp), bundles)));
         let requests = link.batch().len() as u64;
         out.note(|| Event::Proposed { term, sequence, hash: link.hash(), requests }.into());
         self.push(Arc::clone(&link));
@@ -121,7 +121,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// A link follows the history, and will be durable with the step's write.
-    fn push(&mut self, link: Arc<Link>) {
+    fn push(&mut self, link: Arc<ChainLink>) {
         for bundle in link.batch().bundles() {
             self.kernel.pool.mark(&bundle.hash());
         }
@@ -242,13 +242,14 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Takes a link of the term's leader. Returns false where it cannot stand in this replica's history.
-    fn take_link(&mut self, now: Now, link: &Arc<Link>, out: &mut Effects) -> bool {
+    fn take_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let (term, sequence) = (self.term, link.sequence());
         let refused = |reason| Event::LinkRefused { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {
-                // Two histories of one leader in one term: it lies, and whoever has both acknowledgements can show it.
+                // Two histories of one leader in one term: it lies, and a node that has both acknowledgements can show
+                // it.
                 if sequence > self.committed {
                     out.note(|| refused(Refusal::OtherHash { accepted }));
                 }
@@ -334,7 +335,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Takes a certificate of somebody else.
+    /// Takes a certificate of another node.
     pub(super) fn take_prepared(&mut self, from: NodeId, prepared: Arc<Prepared>, out: &mut Effects) {
         if prepared.mark.term > self.term || !prepared.is_enough(&self.quorum) {
             return self.ignore(from, Ignored::Malformed, out);
@@ -361,7 +362,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Takes a commit certificate of somebody else.
+    /// Takes a commit certificate of another node.
     pub(super) fn take_committed(&mut self, from: NodeId, committed: Arc<Committed>, out: &mut Effects) {
         if committed.mark.sequence <= self.committed {
             return;

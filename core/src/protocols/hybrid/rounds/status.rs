@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Rounds;
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
 use crate::few;
 use crate::protocol::{Role, Timer};
@@ -136,7 +136,7 @@ impl<R: Rules> Rounds<R> {
             few::distinct(said.iter().filter(|(_, mark)| mark.sequence >= sequence).map(|(by, _)| *by))
         };
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark).filter(|mark| self.chain.contains(mark));
-        let status = |link: &Arc<Link>| {
+        let status = |link: &Arc<ChainLink>| {
             let sequence = link.sequence();
             LinkStatus {
                 sequence,

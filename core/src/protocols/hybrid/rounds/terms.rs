@@ -2,7 +2,7 @@
 //!
 //! A replica whose oldest request waits too long *wishes* for the next term. A
 //! wish is no vote: its replica goes on acknowledging. With wishes of f+1 for a
-//! term or above, one of them honest, whoever sees them adopts it, passes them
+//! term or above, one of them honest, a node that sees them adopts it, passes them
 //! on, acknowledges nothing in older terms any more, and gives its one vote with
 //! its highest prepare certificate. A quorum of votes is the new leader's first
 //! message; the highest certificate among them is where its history goes on.
@@ -19,7 +19,7 @@
 use std::sync::Arc;
 
 use super::event::{Event, Ignored, WishReason};
-use super::link::{Link, Mark};
+use super::link::{ChainLink, Mark};
 use super::message::{Lead, Message, Vote, Wish};
 use super::{Effects, Rounds};
 use crate::crypto::{Hash256, Signature};
@@ -206,7 +206,7 @@ impl<R: Rules> Rounds<R> {
         self.broadcast(&Message::Lead(lead), self.kernel.persist.promise(), out);
     }
 
-    /// The leader's first message, whoever brings it: a quorum has voted for this term.
+    /// The leader's first message, no matter which peer brings it: a quorum has voted for this term.
     pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<Lead>, out: &mut Effects) {
         if lead.term < self.term || (lead.term == self.term && self.active) || self.is_silent() {
             return self.ignore(from, Ignored::OldTerm, out);
@@ -269,13 +269,13 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Whether these links continue what is committed here.
-    pub(super) fn continues(&self, path: &[Arc<Link>]) -> bool {
+    pub(super) fn continues(&self, path: &[Arc<ChainLink>]) -> bool {
         path.first().is_some_and(|first| self.chain.hash_at(self.committed) == Some(first.previous()))
     }
 
     /// Puts these links, which continue what is committed, in the place of whatever else is there.
-    pub(super) fn go_on_with(&mut self, path: &[Arc<Link>]) {
-        let known = |link: &&Arc<Link>| self.chain.hash_at(link.sequence()) == Some(link.hash());
+    pub(super) fn go_on_with(&mut self, path: &[Arc<ChainLink>]) {
+        let known = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
         let same = path.iter().take_while(known).count();
         let Some(first) = path.get(same) else { return };
         if first.sequence() <= self.chain.last() {
@@ -295,20 +295,21 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Asks for the links that lead to the history that this term goes on from: whoever has acknowledged it has them.
+    /// Asks for the links that lead to the history that this term goes on from: a node that has acknowledged it has
+    /// them.
     pub(super) fn fetch_links(&self, out: &mut Effects) {
         if let Some(hash) = self.fetching {
             self.broadcast(&Message::FetchLinks { hash, after: self.committed }, None, out);
         }
     }
 
-    pub(super) fn on_links(&mut self, now: Now, from: NodeId, links: &[Arc<Link>], out: &mut Effects) {
+    pub(super) fn on_links(&mut self, now: Now, from: NodeId, links: &[Arc<ChainLink>], out: &mut Effects) {
         let leads_there = |hash| links.last().is_some_and(|last| last.hash() == hash);
         let linked = links
             .windows(2)
             .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
         // What this replica has committed since it asked is not needed again.
-        let rest: Vec<Arc<Link>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
+        let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
         let follows = rest.first().is_some_and(|first| first.sequence() == self.committed.next());
         if !self.fetching.is_some_and(leads_there) || !linked || !follows || !self.continues(&rest) {
             return self.ignore(from, Ignored::NotNeeded, out);

@@ -12,10 +12,10 @@ use super::{Cluster, Message};
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
 use crate::protocol::{Input, Protocol as _};
 use crate::protocols::hybrid::Phase;
-use crate::protocols::hybrid::accuse::{said_in_rounds, said_in_stop};
+use crate::protocols::hybrid::accuse::{attestations_in_rounds, attestations_in_stop};
 use crate::protocols::hybrid::rounds::Mark;
 use crate::replica::evidence::tests::Gathered;
-use crate::replica::evidence::{Evidence, Offence, Signed, Word};
+use crate::replica::evidence::{Attestation, Evidence, Offence, Signed};
 use crate::replica::testing::TestSigner;
 use crate::replica::testing::cluster::{n, settings};
 use crate::types::{NodeId, Sequence, Term};
@@ -28,12 +28,12 @@ fn domain(instance: u64) -> Domain {
 fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence> {
     let domain = domain(instance);
     let said = |byte: u8| {
-        let word = Word::Acknowledged {
+        let attestation = Attestation::Acknowledged {
             mark: Mark { term: Term(0), sequence: Sequence(1), hash: Hash256([byte; 32]) },
             named: None,
         };
-        let signature = TestSigner(Identity::Node(signer)).sign(&word.statement(&domain));
-        Signed { word, signature }
+        let signature = TestSigner(Identity::Node(signer)).sign(&attestation.statement(&domain));
+        Signed { attestation, signature }
     };
     Arc::new(Evidence::of(culprit, &domain, said(1), Some(said(2))).expect("a contradiction"))
 }
@@ -51,9 +51,9 @@ fn run(nodes: u32, seed: u64, liars: &[NodeId]) -> Gathered {
         for message in &messages {
             match message {
                 Message::Rounds(message) => {
-                    said_in_rounds(message, from, &mut |by, signed| kept.take(&domain(0), by, signed));
+                    attestations_in_rounds(message, from, &mut |by, signed| kept.take(&domain(0), by, signed));
                 }
-                Message::Stop(stop) => said_in_stop(stop, &mut |by, signed| kept.take(&domain(0), by, signed)),
+                Message::Stop(stop) => attestations_in_stop(stop, &mut |by, signed| kept.take(&domain(0), by, signed)),
                 _ => {}
             }
         }
@@ -66,13 +66,13 @@ fn run(nodes: u32, seed: u64, liars: &[NodeId]) -> Gathered {
 
 #[test]
 fn liars_in_the_rounds_are_found_out_and_nobody_else() {
-    let (mut words, mut convicted, mut watched) = (0, 0, 0);
+    let (mut attestations, mut convicted, mut watched) = (0, 0, 0);
     let mut offences: BTreeMap<Offence, u64> = BTreeMap::new();
     for seed in 0..100 {
         let nodes = if seed % 5 == 4 { 7 } else { 4 };
         let liars = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
         let gathered = run(nodes, seed, &liars);
-        words += gathered.words();
+        attestations += gathered.attestations();
         let verdicts = gathered.convicted(&domain(0));
         assert!(verdicts.keys().all(|node| liars.contains(node)), "seed {seed}: {verdicts:?} of {liars:?}");
         let found = gathered.watched(&domain(0), 64);
@@ -84,7 +84,10 @@ fn liars_in_the_rounds_are_found_out_and_nobody_else() {
     let wanted = [Offence::TwoHistories, Offence::HidHistory, Offence::TwoStops];
     let seen: BTreeSet<Offence> = offences.keys().copied().collect();
     assert_eq!(seen, wanted.into_iter().collect(), "{offences:?}");
-    assert!(convicted > 40 && words > 4_000, "{convicted} liars convicted in {words} words: {offences:?}");
+    assert!(
+        convicted > 40 && attestations > 4_000,
+        "{convicted} liars convicted in {attestations} attestations: {offences:?}"
+    );
     assert!(watched * 10 >= convicted * 9, "a watch finds {watched} of {convicted}");
 }
 

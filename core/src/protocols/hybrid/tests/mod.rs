@@ -48,7 +48,7 @@ impl Subject for Hybrid<Switches> {
             }),
             Message::Alarms(_)
             | Message::Opened(_)
-            | Message::Where(_)
+            | Message::InPhase(_)
             | Message::Calm(_)
             | Message::Evidence(_)
             | Message::InEpoch { .. }

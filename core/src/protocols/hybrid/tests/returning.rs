@@ -255,11 +255,11 @@ fn memory_and_store_do_not_grow_with_the_number_of_eras() {
     assert!(next.iter().all(Option::is_some));
     let claims = |node: u32| {
         let message =
-            super::Message::Later { era: u64::MAX, message: Box::new(super::Message::Where(Default::default())) };
+            super::Message::Later { era: u64::MAX, message: Box::new(super::Message::InPhase(Default::default())) };
         let (mut claims, replica) = (Vec::new(), &cluster.node(node).replica);
         Hybrid::claims(replica, n(1), &message, &mut claims);
         claims.len()
     };
     assert_eq!(claims(1), 0);
-    assert!(Hybrid::says(&super::Message::Where(Default::default())).is_none());
+    assert!(Hybrid::says(&super::Message::InPhase(Default::default())).is_none());
 }

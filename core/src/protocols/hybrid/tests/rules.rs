@@ -147,7 +147,8 @@ fn eras_that_cannot_be_are_signs() {
     let mut cluster = forgetful(4, 1, with());
     let of = |era, message| Message::Later { era, message: Box::new(message) };
     let now = |cluster: &Cluster| crate::types::Now { mono: Mono(cluster.now), wall: crate::types::Wall(cluster.now) };
-    for message in [of(u64::MAX, Message::Where(Default::default())), of(0, of(0, Message::Where(Default::default())))]
+    for message in
+        [of(u64::MAX, Message::InPhase(Default::default())), of(0, of(0, Message::InPhase(Default::default())))]
     {
         cluster.step(n(2), Input::Receive { from: n(4), message });
     }

@@ -6,8 +6,8 @@ use super::cluster::{Cluster, n};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{Applied, Input};
 use crate::protocols::pbft::{
-    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, Standing, Subject,
-    Value, ViewChange, Vote,
+    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport,
+    Subject, Value, ViewChange, Vote,
 };
 use crate::replica::testing::bundle;
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
@@ -114,7 +114,7 @@ fn message(rng: &mut Rng, from: NodeId) -> Message {
         8 => Message::NewView(new_view(rng)),
         9 => {
             let stages = vec![Stage::default(); rng.below(40) as usize];
-            Message::Standing(Box::new(Standing {
+            Message::StatusReport(Box::new(StatusReport {
                 view: Term(number(rng)),
                 changing: rng.below(2) == 0,
                 stable: Sequence(number(rng)),

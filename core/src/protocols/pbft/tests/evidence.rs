@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::cluster::{Cluster, Network, ROUGH, n, settings};
 use super::liars::lies;
 use super::runs::rough_run;
-use crate::protocols::pbft::accuse::said_in_pbft;
+use crate::protocols::pbft::accuse::attestations_in_pbft;
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::Gathered;
@@ -39,7 +39,7 @@ fn listen(
         let messages = lie(from, to, message);
         let mut kept = kept.borrow_mut();
         for message in &messages {
-            said_in_pbft(message, from, &quorum, &mut |by, signed| kept.take(&domain, by, signed));
+            attestations_in_pbft(message, from, &quorum, &mut |by, signed| kept.take(&domain, by, signed));
         }
         messages
     }));
@@ -62,7 +62,7 @@ fn liars_are_convicted_and_nobody_else() {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
         let liars = liars_of(seed, nodes);
         let gathered = run(nodes, seed, 25, &liars);
-        words += gathered.words();
+        words += gathered.attestations();
         let domain = settings(nodes).domain();
         let verdicts = gathered.convicted(&domain);
         assert!(verdicts.keys().all(|node| liars.contains(node)), "seed {seed}: {verdicts:?} of {liars:?}");
@@ -132,7 +132,7 @@ proptest! {
         let nodes = if seven == 0 { 7 } else { 4 };
         let liars = if lying { liars_of(seed, nodes) } else { Vec::new() };
         let gathered = run(nodes, seed, 20, &liars);
-        prop_assert!(gathered.words() > 0);
+        prop_assert!(gathered.attestations() > 0);
         let verdicts = gathered.convicted(&settings(nodes).domain());
         prop_assert!(verdicts.keys().all(|node| liars.contains(node)), "{verdicts:?} of {liars:?}");
     }

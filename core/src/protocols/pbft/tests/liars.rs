@@ -63,10 +63,10 @@ fn lie(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
             lie.signature = sign(by, &lie.statement(&domain()));
             vec![Message::NewView(Arc::new(lie))]
         }
-        Message::Standing(mut standing) => {
-            (standing.executed, standing.stable) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
-            standing.view = Term(rng.below(9));
-            vec![Message::Standing(standing)]
+        Message::StatusReport(mut report) => {
+            (report.executed, report.stable) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
+            report.view = Term(rng.below(9));
+            vec![Message::StatusReport(report)]
         }
         Message::Chunk(mut chunk) => {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect::<Vec<u8>>().into();

@@ -115,7 +115,7 @@ fn a_backup_accepts_one_batch_for_a_number() {
                     None => vec![],
                 },
                 Message::Prepare(vote) | Message::Commit(vote) if !passes(vote.subject.hash, to) => vec![],
-                Message::Standing(_) | Message::Committed(_) => vec![],
+                Message::StatusReport(_) | Message::Committed(_) => vec![],
                 message => vec![message],
             }
         })

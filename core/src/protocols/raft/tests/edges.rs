@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
-use crate::membership::Nonsense;
+use crate::membership::InvalidChange;
 use crate::protocol::{ChangeRefusal, ReadHow, Role};
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
 use crate::types::{LogIndex, Term};
@@ -74,10 +74,10 @@ fn an_edge_reads_what_the_leader_says_is_committed() {
 fn an_edge_is_never_promoted_and_changes_its_ranges_by_leaving() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[4], &[]);
-    let refused = ChangeRefusal::Nonsense(Nonsense::IsObserver(n(4)));
+    let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
     assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
     cluster.subscribe(1, 4, 8);
-    let refused = ChangeRefusal::Nonsense(Nonsense::IsMember(n(4)));
+    let refused = ChangeRefusal::Invalid(InvalidChange::IsMember(n(4)));
     assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
 }
 

@@ -1,7 +1,7 @@
 //! Claims about changes of members: Raft paper §6, thesis chapter 4.
 
 use super::cluster::{Cluster, n};
-use crate::membership::Nonsense;
+use crate::membership::InvalidChange;
 use crate::protocol::{ChangeRefusal, Protocol as _, Role};
 use crate::protocols::raft::{Config, Event, FollowerReason, Message, Rule, Switches};
 use crate::types::LogIndex;
@@ -141,9 +141,9 @@ fn only_a_learner_that_caught_up_is_promoted() {
 fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &[2], &NONE, &NONE);
-    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Nonsense(Nonsense::IsMember(n(2)))));
+    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Invalid(InvalidChange::IsMember(n(2)))));
     cluster.reconfigure(1, &NONE, &NONE, &[1, 2, 3]);
-    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Nonsense(Nonsense::NobodyVotes)));
+    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Invalid(InvalidChange::NobodyVotes)));
     cluster.reconfigure(2, &NONE, &[4], &NONE);
     assert_eq!(refused(&cluster, 2), Some(ChangeRefusal::NotLeader { leader: Some(n(1)) }));
 }

@@ -1,7 +1,7 @@
 //! Claims about observers: they read for many, and slow nobody.
 
 use super::cluster::{Cluster, n};
-use crate::membership::Nonsense;
+use crate::membership::InvalidChange;
 use crate::protocol::{ChangeRefusal, Protocol as _, ReadHow, Role};
 use crate::protocols::raft::{Config, Event, IgnoreReason, Message, Rule, Switches, TimeoutNow};
 use crate::types::{Span, Term};
@@ -71,7 +71,7 @@ fn an_observer_never_campaigns_and_is_never_promoted() {
     let ignored = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::WrongRole, .. });
     assert!(cluster.noted(4, ignored));
     cluster.reconfigure(1, &[], &[4], &[]);
-    let refused = ChangeRefusal::Nonsense(Nonsense::IsObserver(n(4)));
+    let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
     assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
     cluster.advance(Span::from_millis(400));
     cluster.time_out(4);

@@ -20,7 +20,7 @@ fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
     }
 }
 
-/// More links than go in one message.
+/// More proofs than go in one message.
 fn a_long_chain_is_followed_message_by_message<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     cluster.crash(6);
@@ -31,12 +31,12 @@ fn a_long_chain_is_followed_message_by_message<P: Case>() {
     cluster.serves(1, 1);
     cluster.restart(6);
     cluster.change_to(20, swap(&[6], &[1]));
-    assert_eq!(cluster.node(6).replica.links().len(), 21);
+    assert_eq!(cluster.node(6).replica.proofs().len(), 21);
     cluster.serves(1, 2);
     cluster.assert_one_state();
 }
 
-/// Nothing was sent to it, it has an empty store, and its first word is asked for by nobody.
+/// Nothing was sent to it, it has an empty store, and its first vote is asked for by nobody.
 fn a_new_voter_without_state_fetches_it_and_votes<P: Case>() {
     let mut cluster = cluster::<P>(1, 4);
     for number in 1..=20 {
@@ -62,16 +62,16 @@ fn a_removed_replica_orders_nothing_any_more<P: Case>() {
     cluster.run(3_000);
     let before = cluster.node(1).replica.instance().last_index();
     let said = |cluster: &Cluster<P>| cluster.said.keys().filter(|(node, _)| *node == n(1)).count();
-    let words = said(&cluster);
+    let votes = said(&cluster);
     for number in 2..=6 {
         cluster.serves(1, number);
     }
     assert_eq!(cluster.node(1).replica.instance().last_index(), before);
-    assert_eq!(said(&cluster), words);
+    assert_eq!(said(&cluster), votes);
     cluster.restart(1);
     cluster.run(3_000);
     assert_eq!(cluster.epoch(1), 1, "also after a restart");
-    assert_eq!(said(&cluster), words);
+    assert_eq!(said(&cluster), votes);
 }
 
 /// It comes back two epochs later with what it had.
@@ -87,8 +87,8 @@ fn a_removed_replica_can_get_its_vote_back<P: Case>() {
     cluster.serves(1, 4);
 }
 
-/// Nobody in the new epoch tells it, for its links are cut; the others go on, and it comes along when they mend.
-fn one_that_hears_nothing_of_the_end_gets_there_by_the_link<P: Case>() {
+/// Nobody in the new epoch tells it, for its proofs are cut; the others go on, and it comes along when they mend.
+fn one_that_hears_nothing_of_the_end_gets_there_by_the_proof<P: Case>() {
     let mut cluster = cluster::<P>(1, 7);
     cluster.serves(1, 1);
     for other in [1, 2, 4, 5] {
@@ -111,5 +111,5 @@ claims!(
     a_new_voter_without_state_fetches_it_and_votes,
     a_removed_replica_orders_nothing_any_more,
     a_removed_replica_can_get_its_vote_back,
-    one_that_hears_nothing_of_the_end_gets_there_by_the_link,
+    one_that_hears_nothing_of_the_end_gets_there_by_the_proof,
 );

@@ -48,9 +48,9 @@ impl<P: Case> Subject for Epochs<P> {
                 about.push(1_000 + epoch);
                 (about, what)
             }),
-            super::Seen::Epoch(super::Message::Word(word)) => {
-                let what = postcard::to_allocvec(&word.checkpoint).expect("a checkpoint");
-                Some((vec![9_999, word.epoch], Hash256::of(&what)))
+            super::Seen::Epoch(super::Message::EndVote(vote)) => {
+                let what = postcard::to_allocvec(&vote.checkpoint).expect("a checkpoint");
+                Some((vec![9_999, vote.epoch], Hash256::of(&what)))
             }
             super::Seen::Epoch(_) => None,
         }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::crypto::Signer as _;
-use crate::replica::epoch::{Link, Message, Seen, link};
+use crate::replica::epoch::{EpochProof, Message, Seen, proof};
 use crate::replica::{Certificate, Checkpoint};
 use crate::rules::Rule;
 
@@ -26,7 +26,7 @@ fn without_the_end_at_the_change_what_is_ordered_behind_it_is_lost<P: Case>() {
     let broken = |mut cluster: Cluster<P>| {
         cluster.serves(1, 1);
         let voters = cluster.settings.voters.clone();
-        // The link takes a while, and whoever goes on executes more meanwhile.
+        // The proof takes a while, and whoever goes on executes more meanwhile.
         cluster.tamper = Some(Box::new(|_, _, message| match P::see(&message) {
             Seen::Epoch(_) => Vec::new(),
             Seen::Own(_) | Seen::Later(..) => vec![message],
@@ -69,11 +69,11 @@ fn without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch<P: Case>() {
             bytes: 7,
             snapshot: Hash256::of(b"a false state"),
         };
-        let signature = TestSigner(Identity::Node(n(4))).sign(&link::statement(&checkpoint, &domain));
+        let signature = TestSigner(Identity::Node(n(4))).sign(&proof::statement(&checkpoint, &domain));
         let certificate = Certificate::of([(n(4), signature)].into_iter(), 4);
-        let false_link = Arc::new(Link { epoch: 1, checkpoint, members, certificate });
+        let false_proof = Arc::new(EpochProof { epoch: 1, checkpoint, members, certificate });
         for to in 1..=3 {
-            cluster.post(n(4), n(to), P::about_epochs(Message::Links(vec![Arc::clone(&false_link)])));
+            cluster.post(n(4), n(to), P::about_epochs(Message::Proofs(vec![Arc::clone(&false_proof)])));
         }
         cluster.run(1_000);
         assert!((1..=3).all(|node| cluster.epoch(node) == epoch));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::safety::{domain, sign};
 use super::{Cluster, Message};
 use crate::crypto::{Domain, Hash256};
-use crate::protocols::hybrid::rounds::{Ack, Lead, Link, Mark, Vote, Wish};
+use crate::protocols::hybrid::rounds::{Ack, ChainLink, Lead, Mark, Vote, Wish};
 use crate::replica::Batch;
 use crate::replica::testing::cluster::{Tamper, n};
 use crate::rng::Rng;
@@ -17,10 +17,10 @@ fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) ->
 }
 
 /// The same requests with another log time.
-fn other(link: &Arc<Link>) -> Arc<Link> {
+fn other(link: &Arc<ChainLink>) -> Arc<ChainLink> {
     let time = link.batch().log_time().map(|time| Wall(time.0 + 1));
     let batch = Batch::new(time, link.batch().bundles().to_vec());
-    Arc::new(Link::new(link.origin(), link.sequence(), link.previous(), batch))
+    Arc::new(ChainLink::new(link.origin(), link.sequence(), link.previous(), batch))
 }
 
 fn lies_in_mark(rng: &mut Rng, mark: Mark) -> Mark {
@@ -80,10 +80,10 @@ pub(in crate::protocols::hybrid) fn lie(rng: &mut Rng, domain: &Domain, by: Node
             wishes.push((by, Wish { term, signature: sign(by, &Wish::statement(domain, term)) }));
             vec![Message::Wishes(wishes)]
         }
-        Message::Standing(mut standing) => {
-            (standing.committed, standing.last) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
-            (standing.term, standing.stable) = (Term(rng.below(9)), Sequence(rng.below(40)));
-            vec![Message::Standing(standing)]
+        Message::StatusReport(mut report) => {
+            (report.committed, report.last) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
+            (report.term, report.stable) = (Term(rng.below(9)), Sequence(rng.below(40)));
+            vec![Message::StatusReport(report)]
         }
         Message::Chunk(mut chunk) => {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect::<Vec<u8>>().into();

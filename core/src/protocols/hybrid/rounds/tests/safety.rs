@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256, Identity, Signature, Signer as _, Statement};
-use crate::protocols::hybrid::rounds::{Ack, Append, Committed, Decided, Lead, Link, Mark, Prepared, Vote, Wish};
+use crate::protocols::hybrid::rounds::{Ack, Append, ChainLink, Committed, Decided, Lead, Mark, Prepared, Vote, Wish};
 use crate::replica::Batch;
 use crate::replica::testing::TestSigner;
 use crate::replica::testing::cluster::{Tamper, n, settings, test_config};
@@ -31,19 +31,19 @@ fn vote(by: u32, term: u64, prepared: Option<Arc<Prepared>>) -> Arc<Vote> {
     Arc::new(vote)
 }
 
-fn append(by: u32, mark: Mark, links: &[&Arc<Link>]) -> Append {
+fn append(by: u32, mark: Mark, links: &[&Arc<ChainLink>]) -> Append {
     let links = links.iter().map(|link| Arc::clone(link)).collect();
     Append { ack: ack(by, mark, None), links, prepared: None, committed: None }
 }
 
 /// A link of nothing but a log time, as a liar makes it.
-fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<Link>>, time: u64) -> Arc<Link> {
+fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<ChainLink>>, time: u64) -> Arc<ChainLink> {
     let batch = Batch::new(Some(Wall(cluster.now + time)), Vec::new());
     let (sequence, previous) = after.map_or((1, Hash256::ZERO), |after| (after.sequence().0 + 1, after.hash()));
-    Arc::new(Link::new(Term(origin), Sequence(sequence), previous, batch))
+    Arc::new(ChainLink::new(Term(origin), Sequence(sequence), previous, batch))
 }
 
-fn mark(term: u64, link: &Link) -> Mark {
+fn mark(term: u64, link: &ChainLink) -> Mark {
     Mark { term: Term(term), sequence: link.sequence(), hash: link.hash() }
 }
 

@@ -9,14 +9,14 @@ use super::safety::{domain, sign};
 use crate::crypto::Hash256;
 use crate::protocol::Effects;
 use crate::protocols::hybrid::history::{Stop, begin, is_enough};
-use crate::protocols::hybrid::rounds::Link;
+use crate::protocols::hybrid::rounds::ChainLink;
 use crate::quorum::Byzantine;
 use crate::replica::testing::cluster::{ROUGH, n};
 use crate::rules::Rule;
 use crate::types::{Mono, NodeId, Now, Sequence, Wall};
 
 /// All links that anybody holds, by hash.
-fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<Link>> {
+fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<ChainLink>> {
     let held = |member: &crate::replica::testing::cluster::Node<
         crate::protocols::hybrid::rounds::Rounds<crate::rules::Switches>,
     >| member.replica.chain.all().cloned().collect::<Vec<_>>();
@@ -24,7 +24,7 @@ fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<Link>> {
 }
 
 /// Whether the history of `end` holds the one of (`sequence`, `hash`).
-fn holds(links: &BTreeMap<Hash256, Arc<Link>>, end: Option<(Sequence, Hash256)>, at: (Sequence, Hash256)) -> bool {
+fn holds(links: &BTreeMap<Hash256, Arc<ChainLink>>, end: Option<(Sequence, Hash256)>, at: (Sequence, Hash256)) -> bool {
     let Some((mut sequence, mut hash)) = end else { return false };
     while sequence > at.0 {
         let Some(link) = links.get(&hash) else { return false };

@@ -1,11 +1,11 @@
-//! What has somebody said, as short as it can be judged?
+//! What has a node signed, in the shortest form that a judge needs?
 //!
-//! A [`Word`] holds what one signature is over, and no more: certificates that
+//! An [`Attestation`] holds what one signature is over, and no more: certificates that
 //! a view change carries are not signed by its sender, so they are not in it,
-//! and whoever spoils them on the way spoils nobody's name. Only of a block that
-//! is voted for the parent's certificate has to be shown ([`Word::VoteFor`]).
+//! and a node that spoils them on the way spoils nobody's name. Only of a block that
+//! is voted for the parent's certificate has to be shown ([`Attestation::VoteFor`]).
 //!
-//! Words come from the messages of PBFT, `HotStuff` and the hybrid's two rounds
+//! Attestations come from the messages of PBFT, `HotStuff` and the hybrid's two rounds
 //! (see `accuse` in each), from
 //! certificates within them too. Checkpoints are
 //! left out: who tells two states of one number may have a state machine that
@@ -22,10 +22,10 @@ use crate::replica::signed::pbft::{self, Assigned, NewView, Prepared, Subject, V
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
 use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
-/// What one signature is over.
+/// A statement that a node signs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Word {
+pub enum Attestation {
     /// PBFT §4.2: a primary orders a value.
     PrePrepare(Subject),
     /// §4.2: a backup has accepted it.
@@ -33,9 +33,9 @@ pub enum Word {
     /// §4.2: it is prepared at a replica.
     Commit(Subject),
     /// §4.4: a replica leaves all views below this one.
-    ViewChange(Box<Left>),
+    ViewChange(Box<ViewChangeSummary>),
     /// §4.4: a primary begins a view, with all that this follows from.
-    NewView(Box<Begun>),
+    NewView(Box<NewViewSummary>),
     /// The same by its hash.
     Began {
         /// The view.
@@ -83,7 +83,7 @@ pub enum Word {
 
 /// What a replica knows when it leaves a view, by the hashes that it signs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Known {
+pub struct PreparedState {
     /// The sequence number of its stable checkpoint.
     pub low: Sequence,
     /// The hash of that state.
@@ -94,38 +94,39 @@ pub struct Known {
 
 /// A view change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Left {
+pub struct ViewChangeSummary {
     /// The view that it asks for.
     pub view: Term,
     /// Who.
     pub replica: NodeId,
     /// What it knows.
-    pub known: Known,
+    pub known: PreparedState,
 }
 
 /// A new view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Begun {
+pub struct NewViewSummary {
     /// The view.
     pub view: Term,
     /// What the view changes say that it rests on, and whose they are.
-    pub changes: Vec<(NodeId, Known)>,
+    pub changes: Vec<(NodeId, PreparedState)>,
     /// What it orders again.
     pub assigned: Vec<(Sequence, Hash256)>,
 }
 
-/// A word, and the signature under it.
+/// An attestation, and the signature under it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Signed {
     /// What is said.
-    pub word: Word,
-    /// Of whoever says it.
+    #[serde(rename = "word")]
+    pub attestation: Attestation,
+    /// The signer's signature.
     pub signature: Signature,
 }
 
 const UNSIGNED: Signature = Signature([0; 64]);
 
-impl Known {
+impl PreparedState {
     pub(crate) fn of(change: &ViewChange) -> Self {
         Self {
             low: change.low(),
@@ -147,7 +148,7 @@ impl Known {
             snapshot: self.snapshot,
         };
         let certificate = Certificate::default();
-        // Whoever has no checkpoint names no state either: one content has one form.
+        // A node that has no checkpoint names no state either: one content has one form.
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
         let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
         let prepared =
@@ -157,11 +158,11 @@ impl Known {
     }
 }
 
-impl Begun {
+impl NewViewSummary {
     pub(crate) fn of(new_view: &NewView) -> Self {
         Self {
             view: new_view.view,
-            changes: new_view.view_changes.iter().map(|change| (change.replica, Known::of(change))).collect(),
+            changes: new_view.view_changes.iter().map(|change| (change.replica, PreparedState::of(change))).collect(),
             assigned: new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash)).collect(),
         }
     }
@@ -179,7 +180,7 @@ impl Begun {
     }
 }
 
-impl Word {
+impl Attestation {
     /// The protocol in which it is said.
     #[must_use]
     pub fn family(&self) -> Family {

@@ -13,13 +13,13 @@ use crate::types::LogIndex;
 /// Runs of entries that wait, oldest first. There are at most as many as entries may wait, which has a bound of its
 /// own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Ledger {
+pub(super) struct PendingBytes {
     /// The last entry of each run, and the bytes of all its entries.
     runs: VecDeque<(LogIndex, u64)>,
     bytes: u64,
 }
 
-impl Ledger {
+impl PendingBytes {
     /// Bytes of all entries that wait.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
@@ -56,25 +56,25 @@ mod tests {
 
     #[test]
     fn a_run_counts_until_its_last_entry_is_released() {
-        let mut ledger = Ledger::default();
-        ledger.add(LogIndex(3), 30);
-        ledger.add(LogIndex(4), 0);
-        ledger.add(LogIndex(7), 40);
+        let mut pending = PendingBytes::default();
+        pending.add(LogIndex(3), 30);
+        pending.add(LogIndex(4), 0);
+        pending.add(LogIndex(7), 40);
         let mut left = [2, 3, 6, 7].map(LogIndex).into_iter().map(|through| {
-            ledger.release(through);
-            ledger.bytes()
+            pending.release(through);
+            pending.bytes()
         });
         assert_eq!([left.next(), left.next(), left.next(), left.next()], [Some(70), Some(40), Some(40), Some(0)]);
     }
 
     #[test]
-    fn a_cleared_ledger_counts_from_nothing() {
-        let mut ledger = Ledger::default();
-        ledger.add(LogIndex(3), 30);
-        ledger.clear();
-        ledger.add(LogIndex(2), 5);
-        assert_eq!(ledger.bytes(), 5);
-        ledger.release(LogIndex(2));
-        assert_eq!(ledger, Ledger::default());
+    fn a_cleared_counter_counts_from_nothing() {
+        let mut pending = PendingBytes::default();
+        pending.add(LogIndex(3), 30);
+        pending.clear();
+        pending.add(LogIndex(2), 5);
+        assert_eq!(pending.bytes(), 5);
+        pending.release(LogIndex(2));
+        assert_eq!(pending, PendingBytes::default());
     }
 }

@@ -3,9 +3,9 @@
 //! A quorum of the voters that it had has signed the state at its end and who
 //! votes from there on. The statement is of the *next* epoch's domain and of a
 //! kind of its own: it is no checkpoint of either epoch, so nobody takes the last
-//! state of one epoch for a state in the middle of it. Links one after another,
+//! state of one epoch for a state in the middle of it. Proofs one after another,
 //! each verified with the voters of the one before, are an *epoch change proof*
-//! (LibraBFT): whoever knows the first members can follow it to the present.
+//! (LibraBFT): a node that knows the first members can follow it to the present.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::quorum::Byzantine;
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
-/// What the statement of a link is, among those of a protocol's domain.
+/// What the statement of a proof is, among those of a protocol's domain.
 pub const LINK: u8 = 48;
 
 /// What a voter of the epoch before `domain`'s signs: all that a checkpoint is, the hash of the new members with it.
@@ -27,18 +27,18 @@ pub fn statement(checkpoint: &Checkpoint, domain: &Domain) -> Statement {
     checkpoint.statement_of(LINK, domain)
 }
 
-/// One voter's word for the end of its epoch.
+/// One voter's vote for the end of its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Word {
+pub struct EndVote {
     /// The epoch that begins.
     pub epoch: u64,
     /// With this state, which names the new members by hash.
     pub checkpoint: Checkpoint,
-    /// Of whoever sends it.
+    /// The sender's signature.
     pub signature: Signature,
 }
 
-impl Word {
+impl EndVote {
     /// What has to be verified before it is believed.
     #[must_use]
     pub fn claim(&self, domain: &Domain, by: NodeId) -> Claim {
@@ -48,7 +48,7 @@ impl Word {
 
 /// From one epoch to the next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Link {
+pub struct EpochProof {
     /// The epoch that begins.
     pub epoch: u64,
     /// With this state.
@@ -59,9 +59,9 @@ pub struct Link {
     pub certificate: Certificate,
 }
 
-impl Link {
+impl EpochProof {
     /// Whether it leads on from the epoch before it, which had these quorums: signatures are verified apart.
-    /// `of_quorum` is off in the laboratory's broken variant, where one word is enough.
+    /// `of_quorum` is off in the laboratory's broken variant, where one vote is enough.
     #[must_use]
     pub fn follows(&self, epoch: u64, quorum: &Byzantine, of_quorum: bool) -> bool {
         let Self { checkpoint: Checkpoint { sequence, index, term, membership, .. }, members, certificate, .. } = self;
@@ -96,11 +96,11 @@ impl Link {
     }
 }
 
-/// What an epoch begins with: a stable checkpoint that needs no proof in it, because the link before it was verified.
+/// What an epoch begins with: a stable checkpoint that needs no proof in it, because the proof before it was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Root {
     /// It has an empty certificate, so it is the same at all replicas, and names no signature to verify. It is
-    /// proven for whoever knows this root, and for nobody else.
+    /// proven for a node that knows this root, and for nobody else.
     pub stable: Arc<StableCheckpoint>,
     /// Who has its state, voters of the epoch or not: they have signed it.
     pub sources: Vec<NodeId>,
