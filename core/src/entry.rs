@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Term, Wall};
+use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Term, Wall};
 
 /// What an entry is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -63,6 +63,16 @@ pub struct Entry {
     /// Bytes for the state machine; no protocol looks into them.
     #[serde(with = "crate::readable")]
     pub payload: Bytes,
+}
+
+/// How far log time may move from one entry to the next: ten minutes.
+pub const MAX_LOG_TIME_JUMP: Span = Span::from_secs(600);
+
+/// The log time of an entry that a leader appends after one of `previous`.
+#[inline]
+#[must_use]
+pub fn stamp(previous: Option<Wall>, wall: Wall) -> Wall {
+    previous.map_or(wall, |previous| previous.max(wall).min(previous + MAX_LOG_TIME_JUMP))
 }
 
 /// A run of consecutive entries, cheap to clone. One entry needs no allocation of its own.

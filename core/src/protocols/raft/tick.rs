@@ -12,18 +12,10 @@
 //! A tick is looked for at each heartbeat; an expiry is late by so much.
 
 use super::{Effects, Raft};
-use crate::entry::{Class, EntryKind, Proposal, Tags};
+use crate::entry::{Class, EntryKind, MAX_LOG_TIME_JUMP, Proposal, Tags};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
-use crate::types::{ClientId, Now, RequestNumber, Span, Wall};
-
-/// How far log time may move from one entry to the next: ten minutes.
-pub const MAX_LOG_TIME_JUMP: Span = Span::from_secs(600);
-
-/// The log time of an entry that a leader appends after one of `previous`.
-pub(super) fn stamp(previous: Option<Wall>, wall: Wall) -> Wall {
-    previous.map_or(wall, |previous| previous.max(wall).min(previous + MAX_LOG_TIME_JUMP))
-}
+use crate::types::{ClientId, Now, RequestNumber, Wall};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Log time of the last entry, which a snapshot may have taken the place of.
@@ -52,6 +44,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::entry::stamp;
 
     #[test]
     fn log_time_never_falls_and_rises_by_one_jump_at_the_most() {
