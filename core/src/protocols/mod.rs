@@ -5,6 +5,7 @@
 
 pub mod hotstuff;
 pub mod hybrid;
+pub mod paxos;
 pub mod pbft;
 pub mod raft;
 mod rules;
@@ -29,6 +30,7 @@ macro_rules! with_protocols {
             Pbft pbft,
             HotStuff hotstuff,
             Hybrid hybrid,
+            Paxos paxos,
         }
     };
 }

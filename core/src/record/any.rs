@@ -120,7 +120,7 @@ impl AnyHard {
     #[must_use]
     pub fn epoch(&self) -> Option<&epoch::HardState> {
         match self {
-            Self::Raft(_) => None,
+            Self::Raft(_) | Self::Paxos(_) => None,
             Self::Pbft(hard) => Some(hard.epoch()),
             Self::HotStuff(hard) => Some(hard.epoch()),
             Self::Hybrid(hard) => Some(hard.epoch()),
@@ -149,6 +149,7 @@ impl Detail {
             Self::Pbft(replica) => &replica.convictions,
             Self::HotStuff(replica) => &replica.convictions,
             Self::Hybrid(replica) => &replica.convictions,
+            Self::Paxos(_) => &[],
         }
     }
 }

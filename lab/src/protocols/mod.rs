@@ -4,6 +4,7 @@
 
 pub mod hotstuff;
 pub mod hybrid;
+pub mod paxos;
 pub mod pbft;
 pub mod raft;
 pub(crate) mod replica;

@@ -91,7 +91,7 @@ pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option
             let config = pbft::Config::new(settings, rules, signers).ok()?;
             Some(run_all::<Epochs<Pbft<Switches>>>(&config, Term(0), bounds))
         }
-        ProtocolName::Raft | ProtocolName::Hybrid => None,
+        ProtocolName::Raft | ProtocolName::Hybrid | ProtocolName::Paxos => None,
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! For each protocol some nodes and the first seeds, everything at once: those of
 //! `quorumscope explore --protocol raft --nodes 5 --seeds 0..200 --faults heavy`,
-//! and of the others with four nodes.
+//! the same for Multi-Paxos, and those of the others with four nodes.
 
 use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
@@ -19,11 +19,12 @@ pub struct Sweep {
 }
 
 /// All of them.
-pub const SWEEPS: [Sweep; 4] = [
+pub const SWEEPS: [Sweep; 5] = [
     Sweep { protocol: ProtocolName::Raft, nodes: 5, seeds: 200, folded: 200, real: 0 },
     Sweep { protocol: ProtocolName::Pbft, nodes: 4, seeds: 40, folded: 16, real: 1 },
     Sweep { protocol: ProtocolName::HotStuff, nodes: 4, seeds: 40, folded: 16, real: 1 },
     Sweep { protocol: ProtocolName::Hybrid, nodes: 4, seeds: 40, folded: 16, real: 1 },
+    Sweep { protocol: ProtocolName::Paxos, nodes: 5, seeds: 40, folded: 16, real: 0 },
 ];
 
 impl Sweep {

@@ -251,7 +251,13 @@ fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
     let papers = told.map(|(_, paper)| paper);
     assert_eq!(
         papers,
-        ["Raft Figure 2, persistent state", "PBFT §4.2", "HotStuff §5; DiemBFT v4, Safety", "Hybrid, 1, 2 and 4"]
+        [
+            "Raft Figure 2, persistent state",
+            "PBFT §4.2",
+            "HotStuff §5; DiemBFT v4, Safety",
+            "Hybrid, 1, 2 and 4",
+            "Paxos §2.5"
+        ]
     );
     for (words, (principle, _)) in
         ["Term, vote and log", "pre-prepares", "the lock", "stop statements"].iter().zip(told)

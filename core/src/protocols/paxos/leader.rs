@@ -1,0 +1,162 @@
+//! How does a leader stay in place, serve reads, and give way?
+//!
+//! Heartbeats keep the other voters from starting ballots (§2.4). Their replies confirm reads, as ReadIndex does in
+//! Raft. A leader that cannot serve clients stops its heartbeats, so another voter takes over.
+
+use bytes::Bytes;
+
+use super::{Ballot, Body, Effects, Event, Origin, Paxos, StepDown};
+use crate::entry::{EntryKind, MAX_LOG_TIME_JUMP};
+use crate::protocol::{Outcome, ReadHow, ReadRequest, TimerKind};
+use crate::rules::{Rule, Rules};
+use crate::types::{LogIndex, Mono, NodeId};
+
+/// A read that waits at the leader.
+#[derive(Clone, Debug)]
+pub(super) struct Read {
+    pub request: ReadRequest,
+    /// The first heartbeat that leaves after the read arrived.
+    beat: u64,
+    /// The chosen prefix when a quorum had answered that heartbeat.
+    index: Option<LogIndex>,
+}
+
+/// What a leader must achieve within one election timeout.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Check {
+    due: Mono,
+    /// A quorum answers a heartbeat after this one.
+    beat: u64,
+    /// Its own disk holds the log up to here, if the disks of a quorum do.
+    chosen: LogIndex,
+}
+
+impl<R: Rules> Paxos<R> {
+    pub(super) fn on_heartbeat_timer(&mut self, out: &mut Effects) {
+        if let Some(reason) = self.reason_to_step_down() {
+            return self.become_follower(reason, out);
+        }
+        self.arm(TimerKind::Heartbeat, self.settings.heartbeat);
+        self.repeat_prepares(out);
+        self.repeat_accepts(out);
+        self.send_heartbeats(out);
+        self.tick_if_due(out);
+    }
+
+    fn reason_to_step_down(&mut self) -> Option<StepDown> {
+        let (check, next) = (self.proposer.as_ref()?.check, self.chosen().next());
+        // A removed leader stays until a quorum of the new members can go on without the old ones.
+        let handed_over = self.quorum_of(next, &|peer| peer.durable >= self.members.newest_from().previous());
+        if handed_over && !self.membership().is_voter(self.id) {
+            return Some(StepDown::Removed);
+        }
+        if self.now.mono < check.due {
+            return None;
+        }
+        self.begin_check();
+        if !self.quorum_of(next, &|peer| peer.beat > check.beat) {
+            return Some(StepDown::NoQuorum);
+        }
+        let others_have_it = self.quorum_of(next, &|peer| peer.durable >= check.chosen);
+        (others_have_it && self.persist.durable() < check.chosen).then_some(StepDown::DiskHangs)
+    }
+
+    pub(super) fn begin_check(&mut self) {
+        let (due, chosen) = (self.now.mono + self.settings.election_timeout.1, self.chosen());
+        if let Some(proposer) = &mut self.proposer {
+            proposer.check = Check { due, beat: proposer.beat, chosen };
+        }
+    }
+
+    /// Extends phase 1 to the members of the next instance, if the promises do not cover them.
+    fn repeat_prepares(&mut self, out: &mut Effects) {
+        let next = self.next_instance();
+        if !self.is_prepared(next) {
+            for to in self.members.at(next).voters.clone() {
+                self.send(to, self.hard.promised, Body::Prepare, None, out);
+            }
+        }
+    }
+
+    /// Repeats unanswered Accepts with the same value. It may be chosen although no answer came.
+    fn repeat_accepts(&mut self, out: &mut Effects) {
+        let Some(mut proposer) = self.proposer.take() else { return };
+        for slot in proposer.slots.iter_mut().filter(|slot| !slot.chosen) {
+            if !std::mem::replace(&mut slot.overdue, true) {
+                continue;
+            }
+            if !self.rules.on(Rule::PaxosOneValueABallot) {
+                slot.value = self.own_value(slot.value.index, EntryKind::NoOp, Bytes::new());
+                slot.accepted_by.clear();
+            }
+            self.send_accepts(&slot.value, &slot.accepted_by, out);
+        }
+        self.proposer = Some(proposer);
+    }
+
+    pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {
+        let Some(proposer) = &mut self.proposer else { return };
+        proposer.beat += 1;
+        let (ballot, beat) = (proposer.ballot, proposer.beat);
+        for to in self.members.nodes_from(self.chosen().next()) {
+            self.send(to, ballot, Body::Heartbeat(beat), None, out);
+        }
+    }
+
+    pub(super) fn on_heartbeat_reply(&mut self, from: NodeId, ballot: Ballot, beat: u64, durable: LogIndex) {
+        if let Some(peer) = self.proposer_of(ballot).and_then(|proposer| proposer.peer(from)) {
+            (peer.beat, peer.durable) = (peer.beat.max(beat), peer.durable.max(durable));
+        }
+    }
+
+    /// An idle leader proposes a tick when something expires, or when log time is a whole jump behind its clock.
+    fn tick_if_due(&mut self, out: &mut Effects) {
+        let (Some(last), Some(instance)) = (self.log_time(), self.open_instance()) else { return };
+        let expired = self.expiry.is_some_and(|at| last < at && at <= self.now.wall);
+        if instance == self.chosen().next() && (expired || self.now.wall - last >= MAX_LOG_TIME_JUMP) {
+            self.propose(self.own_value(instance, EntryKind::Tick, Bytes::new()), Origin::Free, out);
+        }
+    }
+
+    /// Any node serves a stale read. All other reads wait for a heartbeat of the leader.
+    pub(super) fn on_read(&mut self, request: ReadRequest, out: &mut Effects) {
+        if request.how == ReadHow::Stale {
+            return out.read(request, self.applied, ReadHow::Stale);
+        }
+        let refusal = match &mut self.proposer {
+            None => Outcome::NotLeader { leader: self.leader },
+            Some(proposer) if proposer.reads.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
+            Some(proposer) => return proposer.reads.push(Read { request, beat: proposer.beat + 1, index: None }),
+        };
+        out.answer(request.client, request.number, refusal);
+    }
+
+    /// A read is current if no node had executed the next instance when the read arrived. No lower ballot chose a value
+    /// there, because the promises report none. No higher ballot did, because a quorum answered a later heartbeat.
+    pub(super) fn serve_reads(&mut self, out: &mut Effects) {
+        let chosen = self.chosen();
+        let Some(proposer) = self.proposer.as_mut().filter(|proposer| !proposer.reads.is_empty()) else { return };
+        let (reads, last_beat) = (std::mem::take(&mut proposer.reads), proposer.beat);
+        let recovered = proposer.reported <= chosen || !self.rules.on(Rule::PaxosReadAfterRecovery);
+        let current = recovered && self.is_prepared(chosen.next());
+        let answered = |beat| self.quorum_of(chosen.next(), &|peer| peer.beat >= beat);
+        let mut waiting = Vec::new();
+        for mut read in reads {
+            if read.index.is_none() && current && answered(read.beat) {
+                read.index = Some(chosen);
+                out.note(|| Event::ReadConfirmed(chosen));
+            }
+            match read.index.filter(|index| *index <= self.applied) {
+                Some(index) => out.read(read.request, index, ReadHow::Index),
+                None => waiting.push(read),
+            }
+        }
+        // Reads that arrive while a heartbeat is on its way share the next one.
+        if waiting.last().is_some_and(|read| read.beat > last_beat) && answered(last_beat) {
+            self.send_heartbeats(out);
+        }
+        if let Some(proposer) = &mut self.proposer {
+            proposer.reads = waiting;
+        }
+    }
+}

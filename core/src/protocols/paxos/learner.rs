@@ -1,0 +1,124 @@
+//! How does a node learn that a value is chosen?
+//!
+//! The leader is the distinguished learner (§2.3): it counts votes and tells the others. Each replica appends chosen
+//! values to its log in order, and executes them once they are on its disk.
+
+use std::sync::Arc;
+
+use super::members::is_quorum;
+use super::{Ballot, Body, Change, Effects, Event, Paxos, StepDown};
+use crate::entry::{Entries, Entry, stamp};
+use crate::few;
+use crate::protocol::{Applied, ChangeFate, OperatorAnswer, Outcome};
+use crate::rules::{Rule, Rules};
+use crate::types::{LogIndex, NodeId, Wall};
+
+impl<R: Rules> Paxos<R> {
+    /// Counts a vote. A quorum of votes in one ballot chooses the value (§2.2).
+    pub(super) fn on_accepted(&mut self, from: NodeId, ballot: Ballot, instance: LogIndex, out: &mut Effects) {
+        let Some(proposer) = self.proposer.as_mut().filter(|proposer| proposer.ballot == ballot) else { return };
+        let Some(slot) = proposer.slots.iter_mut().find(|slot| slot.value.index == instance) else { return };
+        if slot.chosen {
+            return;
+        }
+        slot.accepted_by = few::distinct(slot.accepted_by.iter().copied().chain([from]));
+        slot.chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
+        if slot.chosen {
+            out.note(|| Event::Chosen(ballot, instance, slot.accepted_by.clone()));
+            self.learn_from_slots(out);
+        }
+    }
+
+    /// The leader appends its chosen proposals up to the first gap, and tells the members, also those that now leave.
+    pub(super) fn learn_from_slots(&mut self, out: &mut Effects) {
+        let before = self.chosen();
+        while let Some(proposer) = &self.proposer
+            && let Some(slot) = proposer.slots.iter().find(|slot| slot.chosen && slot.value.index > self.chosen())
+            && (slot.value.index == self.chosen().next() || !self.rules.on(Rule::PaxosExecuteInOrder))
+        {
+            self.learn(&Arc::clone(&slot.value), out);
+        }
+        if self.chosen() > before && self.leads() {
+            for to in self.members.nodes_from(before.next()) {
+                self.send(to, self.hard.promised, Body::Chosen, None, out);
+            }
+        }
+    }
+
+    /// A leader's chosen prefix confirms the votes of its own ballot. A vote of another ballot may hold a value that lost.
+    pub(super) fn learn_from_votes(&mut self, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
+        let before = self.chosen();
+        while self.chosen() < chosen
+            && let Some(vote) = self.hard.vote(self.chosen().next())
+            && (vote.ballot == ballot || !self.rules.on(Rule::PaxosChosenNamesBallot))
+        {
+            self.learn(&Arc::clone(&vote.value), out);
+        }
+        if self.chosen() > before {
+            out.note(|| Event::Learned(self.chosen(), ballot.node));
+        }
+    }
+
+    /// Appends the value of the next instance.
+    pub(super) fn learn(&mut self, value: &Arc<Entry>, out: &mut Effects) {
+        let entry = self.next_entry(value);
+        // If this leader went on, its chosen prefix would confirm votes for its own value, which lost.
+        let own = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
+        if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
+            self.become_follower(StepDown::Overtaken, out);
+        }
+        if let Some((from, members)) = self.members.learn(&entry, self.settings.window) {
+            out.note(|| Event::Change(Change::Learned(*from, Box::new(members.clone()))));
+        }
+        self.hard.trim(entry.index);
+        self.log.append(Arc::clone(&entry));
+        self.persist.append(Entries::from_buf([entry]));
+    }
+
+    /// A value as the next entry of the log. Its proposer did not know the entry before it, so each replica corrects
+    /// the log time here, in the same way.
+    fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
+        let (index, log_time) = (self.chosen().next(), stamp(self.log_time(), value.log_time));
+        if (index, log_time) == (value.index, value.log_time) {
+            return Arc::clone(value);
+        }
+        Arc::new(Entry { index, log_time, ..Entry::clone(value) })
+    }
+
+    pub(super) fn log_time(&self) -> Option<Wall> {
+        let of_snapshot = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        self.log.last().map(|entry| entry.log_time).or(of_snapshot)
+    }
+
+    /// Hands the durable part of the log to the state machine, after a fetched snapshot if there is one.
+    pub(super) fn execute(&mut self, out: &mut Effects) {
+        let (durable, snapshot) = (self.persist.durable(), self.catch_up.snapshot_index());
+        if durable < snapshot {
+            return;
+        }
+        if self.apply_asked < snapshot {
+            out.restore(snapshot);
+            self.apply_asked = snapshot;
+        }
+        if self.apply_asked < durable {
+            out.apply(self.apply_asked.next(), durable);
+            self.apply_asked = durable;
+        }
+    }
+
+    /// The leader answers the clients whose commands it has proposed.
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
+        self.applied = through;
+        let Some(proposer) = &mut self.proposer else { return };
+        for Applied { index, client, number, result } in results {
+            if proposer.slot(index).is_some() {
+                out.answer(client, number, Outcome::Applied { index, result });
+            }
+        }
+        proposer.slots.retain(|slot| slot.value.index > through);
+        if let Some(index) = proposer.change.take_if(|index| *index <= through) {
+            out.note(|| Event::Change(Change::Executed));
+            out.answer_operator(OperatorAnswer::ChangeOver { index, fate: ChangeFate::Committed });
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Who decides an instance?
+//!
+//! A configuration that is chosen in instance i names the members from instance i + α on (§3). So each instance has one
+//! set of acceptors, and any set may follow any other. The leader fills the instances between with no-ops.
+
+use super::{Change, Effects, Event, Origin, Paxos};
+use crate::entry::{Entry, EntryKind};
+use crate::few;
+use crate::membership::{Membership, MembershipChange};
+use crate::protocol::{ChangeRefusal, OperatorAnswer};
+use crate::quorum::{Majority, QuorumSystem};
+use crate::rules::Rules;
+use crate::types::{LogIndex, NodeId};
+
+/// The configurations since the last snapshot, each with its first instance. The list is never empty.
+#[derive(Clone, Debug)]
+pub(super) struct Members(Vec<(LogIndex, Membership)>);
+
+impl Members {
+    pub(super) fn new(snapshot: LogIndex, members: Membership) -> Self {
+        Self(vec![(snapshot.next(), members)])
+    }
+
+    /// Takes a chosen entry. Returns the configuration that it adds.
+    pub(super) fn learn(&mut self, entry: &Entry, window: u32) -> Option<&(LogIndex, Membership)> {
+        if entry.kind != EntryKind::Configuration {
+            return None;
+        }
+        self.0.push((LogIndex(entry.index.0 + u64::from(window)), Membership::decode(&entry.payload)?));
+        self.0.last()
+    }
+
+    fn position(&self, instance: LogIndex) -> usize {
+        self.0.iter().rposition(|(from, _)| *from <= instance).unwrap_or(0)
+    }
+
+    fn from(&self, instance: LogIndex) -> impl Iterator<Item = &Membership> {
+        self.0.iter().skip(self.position(instance)).map(|(_, members)| members)
+    }
+
+    pub(super) fn at(&self, instance: LogIndex) -> &Membership {
+        self.from(instance).next().expect("the list is never empty")
+    }
+
+    /// The members of this instance and of all later ones.
+    pub(super) fn nodes_from(&self, instance: LogIndex) -> Vec<NodeId> {
+        few::distinct(self.from(instance).flat_map(Membership::members))
+    }
+
+    /// The first instance of the newest configuration.
+    pub(super) fn newest_from(&self) -> LogIndex {
+        self.0.last().map_or(LogIndex::ZERO, |(from, _)| *from)
+    }
+
+    /// Whether the log up to `index` holds a change that is not in effect in the instance after it.
+    pub(super) fn is_changing(&self, index: LogIndex, window: u64) -> bool {
+        self.0.iter().any(|(from, _)| index.next() < *from && from.0 <= index.0 + window)
+    }
+
+    pub(super) fn forget_before(&mut self, instance: LogIndex) {
+        self.0.drain(..self.position(instance));
+    }
+}
+
+pub(super) fn is_quorum(members: &Membership, has: &dyn Fn(NodeId) -> bool) -> bool {
+    Majority::of(members, false).is_quorum(has)
+}
+
+impl<R: Rules> Paxos<R> {
+    /// The members of the first instance whose value it does not know.
+    #[must_use]
+    pub fn membership(&self) -> &Membership {
+        self.members.at(self.chosen().next())
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.members.from(self.chosen().next()).any(|members| members.contains(self.id))
+    }
+
+    pub(super) fn window(&self) -> u64 {
+        u64::from(self.settings.window)
+    }
+
+    pub(super) fn on_reconfigure(&mut self, change: &MembershipChange, out: &mut Effects) {
+        match self.check_change(change) {
+            Ok((index, members)) => {
+                self.propose(self.own_value(index, EntryKind::Configuration, members.encode()), Origin::Free, out);
+                if let Some(proposer) = &mut self.proposer {
+                    proposer.change = Some(index);
+                }
+                out.note(|| Event::Change(Change::Proposed(index)));
+                out.answer_operator(OperatorAnswer::ChangeAccepted { index, term: self.hard.promised.round });
+            }
+            Err(refusal) => {
+                out.note(|| Event::Change(Change::Refused(refusal)));
+                out.answer_operator(OperatorAnswer::ChangeRefused(refusal));
+            }
+        }
+    }
+
+    /// The instance for a change, and the members after it. Each step ends with all reported values proposed as far as
+    /// the window allows, so an open instance is free.
+    fn check_change(&self, change: &MembershipChange) -> Result<(LogIndex, Membership), ChangeRefusal> {
+        let leader = self.leader;
+        let proposer = self.proposer.as_ref().filter(|_| self.leads()).ok_or(ChangeRefusal::NotLeader { leader })?;
+        let (next, newest) = (self.chosen().next(), self.members.newest_from());
+        let pending = next < newest || proposer.slots.iter().any(|slot| slot.value.kind == EntryKind::Configuration);
+        let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRefusal::Pending { index: next })?;
+        let members = self.membership().after(change).map_err(ChangeRefusal::Nonsense)?;
+        // A learner within one window has stored that it is a member, so it polls if the leader fails.
+        let needed = LogIndex(next.0.saturating_sub(self.window()));
+        match change.promote.iter().find(|node| !proposer.has(**node, &|peer| peer.durable >= needed)) {
+            Some(node) => Err(ChangeRefusal::NotCaughtUp(*node)),
+            None => Ok((instance, members)),
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! What do nodes send, and what do they store?
+
+use core::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::entry::{Entries, Entry};
+use crate::snapshot::SnapshotMeta;
+use crate::storage::Hard;
+use crate::types::{LogIndex, NodeId, Term};
+
+/// A proposal number (§2.2), written `3.n1`. Ballots compare by round, then by node, so no two proposers share one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Ballot {
+    /// The round; 0 before the first ballot.
+    pub round: Term,
+    /// The proposer.
+    pub node: NodeId,
+}
+
+impl fmt::Display for Ballot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.round.0, self.node)
+    }
+}
+
+/// A value that an acceptor has accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Vote {
+    /// The ballot in which it accepted the value.
+    pub ballot: Ballot,
+    /// The value. Its index is the instance, and its term is the round of its first proposal.
+    pub value: Arc<Entry>,
+}
+
+/// A message between nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Message {
+    /// The ballot of a request or of its answer. Rejections and catch-up carry the sender's promise.
+    pub ballot: Ballot,
+    /// The sender knows the chosen value of each instance up to this one.
+    pub chosen: LogIndex,
+    /// The content.
+    pub body: Body,
+}
+
+/// The content of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Body {
+    /// Phase 1a, for all instances after the chosen prefix.
+    Prepare,
+    /// Phase 1b, with the acceptor's last vote in each instance after its chosen prefix.
+    Promise(Vec<Vote>),
+    /// Phase 2a.
+    Accept(Arc<Entry>),
+    /// Phase 2b, for one instance.
+    Accepted(LogIndex),
+    /// The acceptor has promised a higher ballot, or knows that the proposer is no voter.
+    Rejected,
+    /// The leader's chosen prefix has grown.
+    Chosen,
+    /// The leader is alive. It numbers the heartbeats of its ballot.
+    Heartbeat(u64),
+    /// The sender has promised no higher ballot.
+    HeartbeatReply {
+        /// The heartbeat's number.
+        beat: u64,
+        /// The sender's log is durable up to here.
+        durable: LogIndex,
+    },
+    /// Asks for the values after the sender's chosen prefix.
+    Fetch {
+        /// The index of the snapshot that the sender is receiving, or 0.
+        snapshot: LogIndex,
+        /// How many bytes of it the sender has.
+        offset: u64,
+    },
+    /// Chosen values of consecutive instances.
+    Values(Entries),
+    /// A part of a snapshot, in place of values that were compacted away.
+    Chunk {
+        /// The snapshot.
+        meta: Box<SnapshotMeta>,
+        /// Its length in bytes.
+        total: u64,
+        /// Where the part begins.
+        offset: u64,
+        /// The part.
+        #[serde(with = "crate::readable")]
+        data: Bytes,
+    },
+}
+
+/// What an acceptor must not forget (§2.5). A write carries only the new votes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct HardState {
+    /// It accepts no lower ballot.
+    pub promised: Ballot,
+    /// The log holds the chosen values up to here, and replaces the votes for these instances.
+    pub chosen: LogIndex,
+    /// Its last vote in each later instance.
+    pub accepted: Vec<Vote>,
+}
+
+impl HardState {
+    /// The last vote in an instance.
+    #[must_use]
+    pub fn vote(&self, instance: LogIndex) -> Option<&Vote> {
+        self.accepted.iter().find(|vote| vote.value.index == instance)
+    }
+
+    pub(super) fn accept(&mut self, vote: Vote) {
+        if vote.value.index > self.chosen {
+            self.accepted.retain(|old| old.value.index != vote.value.index);
+            self.accepted.push(vote);
+        }
+    }
+
+    pub(super) fn trim(&mut self, chosen: LogIndex) {
+        self.chosen = chosen;
+        self.accepted.retain(|vote| vote.value.index > chosen);
+    }
+}
+
+impl Hard for HardState {
+    fn absorb(&mut self, later: Self) {
+        self.promised = later.promised;
+        self.trim(later.chosen);
+        later.accepted.into_iter().for_each(|vote| self.accept(vote));
+    }
+}

@@ -1,0 +1,281 @@
+//! How do nodes agree on a log, one instance at a time?
+//!
+//! Multi-Paxos, after Lamport's "Paxos Made Simple" (cited by section) and van Renesse and Altinbuken's "Paxos Made
+//! Moderately Complex". Each voter is proposer, acceptor and learner.
+//!
+//! Each index of the log is one *instance* of single-decree Paxos. A proposer picks a *ballot* and collects *promises*
+//! from a quorum (phase 1). Then it asks the acceptors to *accept* a value (phase 2): the value of the highest ballot
+//! that the promises report, or its own if they report none. A value is *chosen* once a quorum has accepted it in one
+//! ballot. One phase 1 covers all later instances, so a stable leader needs only phase 2 (§3).
+//!
+//! Choices that the papers leave open:
+//! * The log holds only chosen values, without gaps. Accepted values are hard state.
+//! * Acceptors answer only the leader. The leader tells replicas and clients.
+//! * Each message names its sender's chosen prefix. A node that is behind fetches the rest.
+//! * A node sends messages to itself as to any other, so its own votes also wait for its disk.
+//! * A node whose store is lost stays silent, because it has forgotten its promises.
+//!
+//! Left out: leases, pre-votes, leadership transfer, early answers, and partial state for edges.
+//!
+//! Read `acceptor` next, then `proposer`, `learner`, `leader`, `members` and `catch_up`.
+
+mod acceptor;
+mod catch_up;
+mod config;
+mod event;
+mod leader;
+mod learner;
+mod members;
+mod message;
+mod proposer;
+pub(crate) mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use config::{Config, ConfigError, Settings};
+pub use event::{Change, Event, Origin, Replica, StepDown};
+pub use message::{Ballot, Body, HardState, Message, Vote};
+
+use crate::log::Log;
+use crate::membership::Membership;
+use crate::protocol::{self, Input, Protocol, Role, Status, Timer, TimerKind};
+use crate::replica::persist::Persist;
+use crate::rng::Rng;
+use crate::rules::{AllOn, Rule, Rules};
+use crate::storage::DiskImage;
+use crate::types::{LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
+use catch_up::CatchUp;
+use members::Members;
+use proposer::Proposer;
+
+type Effects = protocol::Effects<Message, HardState, Event>;
+
+/// A node drops messages after this many arrived while its disk completed nothing. Each could add a write.
+const MAX_BACKLOG: u32 = 16_384;
+
+/// One Multi-Paxos node.
+#[derive(Clone, Debug)]
+pub struct Paxos<R: Rules = AllOn> {
+    id: NodeId,
+    settings: Settings,
+    rules: R,
+    /// The time of the current step.
+    now: Now,
+    hard: HardState,
+    log: Log,
+    members: Members,
+    /// Present while the node runs a ballot of its own.
+    proposer: Option<Box<Proposer>>,
+    leader: Option<NodeId>,
+    /// The highest round in any message.
+    highest_round: Term,
+    /// The executor was asked to apply the log up to here.
+    apply_asked: LogIndex,
+    applied: LogIndex,
+    catch_up: CatchUp,
+    persist: Persist<HardState>,
+    backlog: u32,
+    /// Messages to itself, each with the write that it waits for.
+    loopback: Vec<(Option<Ticket>, Message)>,
+    store_lost: bool,
+    /// The state machine's next expiry.
+    expiry: Option<Wall>,
+    timer: Timer,
+    rng: Rng,
+}
+
+impl<R: Rules> Protocol for Paxos<R> {
+    type Message = Message;
+    type Hard = HardState;
+    type Event = Event;
+    type Detail = Replica;
+    type Config = Config<R>;
+
+    fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
+        let (applied, first) = match &image.snapshot {
+            Some(snapshot) => (snapshot.meta.index, Some(&snapshot.meta.membership)),
+            None => (LogIndex::ZERO, image.first_members()),
+        };
+        let first = first.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
+        let mut members = Members::new(applied, first);
+        for entry in image.entries(applied.next(), image.last_index()) {
+            members.learn(entry, config.settings.window);
+        }
+        let mut paxos = Self {
+            id: node,
+            settings: config.settings,
+            rules: config.rules.clone(),
+            now,
+            hard: image.hard.clone(),
+            log: Log::after(image.base, &image.log),
+            members,
+            proposer: None,
+            leader: None,
+            highest_round: image.hard.promised.round,
+            apply_asked: applied,
+            applied,
+            catch_up: CatchUp::new(image.snapshot.clone()),
+            persist: Persist::new(image.incarnation, image.last_index()),
+            backlog: 0,
+            loopback: Vec::new(),
+            store_lost: image.format.is_none(),
+            expiry: None,
+            timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
+            rng: Rng::new(seed, u64::from(node.0)),
+        };
+        paxos.back_off();
+        paxos
+    }
+
+    fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+        if self.store_lost {
+            return;
+        }
+        self.now = now;
+        match input {
+            Input::Receive { from, message } => self.receive(from, message, out),
+            Input::DeadlineReached if now.mono < self.timer.deadline => {}
+            Input::DeadlineReached if self.leads() => self.on_heartbeat_timer(out),
+            Input::DeadlineReached => self.on_election_timer(out),
+            Input::Propose(proposals) => proposals.into_iter().for_each(|proposal| self.on_propose(proposal, out)),
+            Input::Read(requests) => requests.into_iter().for_each(|request| self.on_read(request, out)),
+            Input::Written(ticket) => {
+                self.persist.complete(ticket);
+                self.backlog = 0;
+            }
+            Input::Applied { through, results } => self.on_applied(through, results, out),
+            Input::Reconfigure(change) => self.on_reconfigure(&change, out),
+            Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
+            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(index, digest, data, out),
+            Input::ExpiryAt(at) => self.expiry = at,
+            Input::Requests(_)
+            | Input::Forged { .. }
+            | Input::Convicted(_)
+            | Input::Projected { .. }
+            | Input::TransferLeadership { .. } => {}
+        }
+        self.settle(out);
+    }
+
+    fn next_deadline(&self) -> Option<Mono> {
+        let takes_part = self.proposer.is_some() || self.leader.is_some() || self.is_member();
+        (takes_part && !self.store_lost).then_some(self.timer.deadline)
+    }
+
+    fn status(&self) -> Status<Replica> {
+        let proposer = self.proposer.as_deref();
+        let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();
+        let promisers = proposer.filter(|_| !self.leads()).map(Proposer::promisers).unwrap_or_default();
+        Status {
+            role: self.role(),
+            term: self.hard.promised.round,
+            voted_for: None,
+            leader: self.leader,
+            commit: self.chosen(),
+            applied: self.applied,
+            durable: self.persist.durable(),
+            timer: self.next_deadline().map(|_| self.timer),
+            votes: promisers.into_iter().map(|node| (node, true)).collect(),
+            progress: Vec::new(),
+            detail: Some(Box::new(Replica { members: self.membership().clone(), ahead })),
+        }
+    }
+}
+
+impl<R: Rules> Paxos<R> {
+    /// What it does. A proposer in phase 1 is a candidate.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match &self.proposer {
+            Some(_) if self.leads() => Role::Leader,
+            Some(_) => Role::Candidate,
+            None if self.membership().is_voter(self.id) && !self.store_lost => Role::Follower,
+            None if self.membership().is_observer(self.id) => Role::Observer,
+            None => Role::Learner,
+        }
+    }
+
+    /// The highest ballot that it has promised.
+    #[must_use]
+    pub fn promised(&self) -> Ballot {
+        self.hard.promised
+    }
+
+    /// The chosen values that it knows.
+    #[must_use]
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    fn chosen(&self) -> LogIndex {
+        self.log.last_index()
+    }
+
+    fn leads(&self) -> bool {
+        self.leader == Some(self.id)
+    }
+
+    fn receive(&mut self, from: NodeId, message: Message, out: &mut Effects) {
+        let Message { ballot, chosen, body } = message;
+        if ballot.round >= Term::MAX || self.backlog >= MAX_BACKLOG {
+            return;
+        }
+        self.backlog += u32::from(self.persist.promise().is_some());
+        self.highest_round = self.highest_round.max(ballot.round);
+        match body {
+            Body::Prepare => self.on_prepare(from, ballot, chosen, out),
+            Body::Promise(votes) => self.on_promise(from, ballot, chosen, votes),
+            Body::Accept(value) => self.on_accept(from, Vote { ballot, value }, chosen, out),
+            Body::Accepted(instance) => self.on_accepted(from, ballot, instance, out),
+            Body::Rejected => self.yield_to(ballot, out),
+            Body::Chosen => _ = self.follow(from, ballot, chosen, out),
+            Body::Heartbeat(beat) => self.on_heartbeat(from, ballot, chosen, beat, out),
+            Body::HeartbeatReply { beat, durable } => self.on_heartbeat_reply(from, ballot, beat, durable),
+            Body::Fetch { snapshot, offset } => self.on_fetch(from, chosen, snapshot, offset, out),
+            Body::Values(values) => self.on_values(from, &values, out),
+            Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
+        }
+        if chosen > self.chosen() {
+            self.fetch(from, out);
+        }
+    }
+
+    /// Does all that the input has made possible, and ends the step's write.
+    fn settle(&mut self, out: &mut Effects) {
+        loop {
+            self.lead(out);
+            let is_due = |after: Option<Ticket>| after.is_none_or(|ticket| self.persist.is_complete(ticket));
+            let Some(due) = self.loopback.iter().position(|(after, _)| is_due(*after)) else { break };
+            let (_, message) = self.loopback.remove(due);
+            self.receive(self.id, message, out);
+        }
+        self.snapshot_if_due(out);
+        self.execute(out);
+        let (promised, chosen) = (self.hard.promised, self.chosen());
+        self.persist.flush(|hard| (hard.promised, hard.chosen) = (promised, chosen), chosen, out);
+    }
+
+    fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<Ticket>, out: &mut Effects) {
+        let message = Message { ballot, chosen: self.chosen(), body };
+        if to == self.id {
+            self.loopback.push((after, message));
+        } else {
+            out.send(to, message, after);
+        }
+    }
+
+    /// The write that a message waits for under this rule.
+    fn durable_first(&self, rule: Rule) -> Option<Ticket> {
+        self.persist.promise().filter(|_| self.rules.on(rule))
+    }
+
+    fn arm(&mut self, kind: TimerKind, after: Span) {
+        self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + after };
+    }
+
+    /// Leaves the other proposers a random time to finish (§2.4).
+    fn back_off(&mut self) {
+        let timeout = self.rng.span(self.settings.election_timeout);
+        self.arm(TimerKind::Election, timeout);
+    }
+}

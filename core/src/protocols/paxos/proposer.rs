@@ -1,0 +1,271 @@
+//! How does a proposer get a value chosen?
+//!
+//! Phases 1a and 2a (§2.2), for many instances at once (§3). A proposer keeps the promises of its ballot. It proposes
+//! in an instance once they cover a quorum of that instance's members.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::leader::{Check, Read};
+use super::members::is_quorum;
+use super::{Ballot, Body, Change, Effects, Event, Origin, Paxos, StepDown, Vote};
+use crate::entry::{Entry, EntryKind, Proposal};
+use crate::few;
+use crate::protocol::{ChangeFate, OperatorAnswer, Outcome, TimerKind};
+use crate::rules::{Rule, Rules};
+use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
+
+/// The state of one ballot at its proposer.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Proposer {
+    pub ballot: Ballot,
+    pub peers: Vec<Peer>,
+    /// The highest instance that a promise reported.
+    pub reported: LogIndex,
+    /// Its proposals that are not executed yet, in order; at most α.
+    pub slots: Vec<Slot>,
+    /// Commands that wait for an instance.
+    pub queue: Vec<Proposal>,
+    pub reads: Vec<Read>,
+    /// The number of the last heartbeat.
+    pub beat: u64,
+    pub check: Check,
+    /// The instance of the change of members that an operator waits for.
+    pub change: Option<LogIndex>,
+}
+
+/// What one node, perhaps the proposer itself, has answered in this ballot.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Peer {
+    pub node: NodeId,
+    /// Its promise reports its votes in all instances after this one.
+    pub promised_after: Option<LogIndex>,
+    pub votes: Vec<Vote>,
+    /// The last heartbeat that it answered.
+    pub beat: u64,
+    pub durable: LogIndex,
+}
+
+/// One proposal.
+#[derive(Clone, Debug)]
+pub(super) struct Slot {
+    pub value: Arc<Entry>,
+    pub accepted_by: Vec<NodeId>,
+    pub chosen: bool,
+    /// The next heartbeat repeats its Accept.
+    pub overdue: bool,
+}
+
+impl Proposer {
+    pub(super) fn peer(&mut self, node: NodeId) -> Option<&mut Peer> {
+        if !self.has(node, &|_| true) {
+            self.peers.push(Peer { node, ..Peer::default() });
+        }
+        self.peers.iter_mut().find(|peer| peer.node == node)
+    }
+
+    /// Whether the node has answered, and passes the test.
+    pub(super) fn has(&self, node: NodeId, test: &dyn Fn(&Peer) -> bool) -> bool {
+        self.peers.iter().any(|peer| peer.node == node && test(peer))
+    }
+
+    pub(super) fn slot(&self, instance: LogIndex) -> Option<&Slot> {
+        self.slots.iter().find(|slot| slot.value.index == instance)
+    }
+
+    pub(super) fn promisers(&self) -> Vec<NodeId> {
+        few::distinct(self.peers.iter().filter(|peer| peer.promised_after.is_some()).map(|peer| peer.node))
+    }
+
+    pub(super) fn chosen_after(&self, prefix: LogIndex) -> Vec<LogIndex> {
+        self.slots.iter().filter(|slot| slot.chosen && slot.value.index > prefix).map(|slot| slot.value.index).collect()
+    }
+}
+
+impl<R: Rules> Paxos<R> {
+    /// The node has heard no leader, or its own phase 1 has found no quorum.
+    pub(super) fn on_election_timer(&mut self, out: &mut Effects) {
+        self.leader = None;
+        self.back_off();
+        if !self.membership().is_voter(self.id) {
+            self.become_follower(StepDown::Removed, out);
+            self.poll(out);
+        } else if self.persist.promise().is_some() {
+            self.become_follower(StepDown::DiskHangs, out);
+        } else {
+            self.become_candidate(out);
+        }
+    }
+
+    /// Phase 1a. Prepare waits for the disk: a proposer that forgot its ballot could use it again for another value.
+    fn become_candidate(&mut self, out: &mut Effects) {
+        self.highest_round = self.highest_round.next();
+        let ballot = Ballot { round: self.highest_round, node: self.id };
+        self.refuse_waiting(out);
+        self.proposer = Some(Box::new(Proposer { ballot, ..Proposer::default() }));
+        self.promise(ballot);
+        out.note(|| Event::BallotStarted(ballot));
+        for to in self.membership().voters.clone() {
+            self.send(to, ballot, Body::Prepare, self.durable_first(Rule::PaxosPersistBeforePrepare), out);
+        }
+    }
+
+    /// Keeps a promise. The acceptor has dropped its votes up to `chosen`, so the promise does not count there.
+    pub(super) fn on_promise(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, votes: Vec<Vote>) {
+        let after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { chosen } else { LogIndex::ZERO };
+        let Some(proposer) = self.proposer_of(ballot) else { return };
+        proposer.reported = votes.iter().map(|vote| vote.value.index).fold(proposer.reported, LogIndex::max);
+        if let Some(peer) = proposer.peer(from).filter(|peer| peer.promised_after.is_none()) {
+            (peer.promised_after, peer.votes) = (Some(after), votes);
+        }
+    }
+
+    /// Whether phase 1 is complete for an instance.
+    pub(super) fn is_prepared(&self, instance: LogIndex) -> bool {
+        (self.leads() && !self.rules.on(Rule::PaxosPrepareNewMembers))
+            || self.quorum_of(instance, &|peer| peer.promised_after.is_some_and(|after| after < instance))
+    }
+
+    /// Whether a quorum of an instance's members passes the test.
+    pub(super) fn quorum_of(&self, instance: LogIndex, test: &dyn Fn(&Peer) -> bool) -> bool {
+        let Some(proposer) = &self.proposer else { return false };
+        is_quorum(self.members.at(instance), &|node| proposer.has(node, test))
+    }
+
+    /// Takes the ballot as far as the answers allow.
+    pub(super) fn lead(&mut self, out: &mut Effects) {
+        let Some(proposer) = &self.proposer else { return };
+        if !self.leads() {
+            if !self.is_prepared(self.chosen().next()) {
+                return;
+            }
+            out.note(|| Event::BecameLeader(proposer.ballot, proposer.promisers()));
+            self.become_leader(out);
+        }
+        while let Some(instance) = self.open_instance()
+            && let Some((value, origin)) = self.pick_value(instance)
+        {
+            self.propose(value, origin, out);
+        }
+        self.serve_reads(out);
+    }
+
+    fn become_leader(&mut self, out: &mut Effects) {
+        self.leader = Some(self.id);
+        self.arm(TimerKind::Heartbeat, self.settings.heartbeat);
+        self.begin_check();
+        self.send_heartbeats(out);
+    }
+
+    /// The first instance without a proposal of this ballot or a known value.
+    pub(super) fn next_instance(&self) -> LogIndex {
+        let last = self.proposer.as_ref().and_then(|proposer| proposer.slots.last());
+        last.map_or(LogIndex::ZERO, |slot| slot.value.index).max(self.chosen()).next()
+    }
+
+    /// The next instance, if the leader may propose in it. Beyond the window it does not know the members.
+    pub(super) fn open_instance(&self) -> Option<LogIndex> {
+        Some(self.next_instance()).filter(|next| next.0 <= self.applied.0 + self.window() && self.is_prepared(*next))
+    }
+
+    /// P2c: if any value may be chosen already, it is that of the highest reported ballot.
+    fn pick_value(&mut self, instance: LogIndex) -> Option<(Arc<Entry>, Origin)> {
+        let proposer = self.proposer.as_mut()?;
+        let highest_wins = self.rules.on(Rule::PaxosHighestBallotWins);
+        let votes = proposer.peers.iter().flat_map(|peer| &peer.votes).filter(|vote| vote.value.index == instance);
+        if let Some(vote) = votes.reduce(|a, b| if (b.ballot > a.ballot) == highest_wins { b } else { a }) {
+            return Some((Arc::clone(&vote.value), Origin::Adopted(vote.ballot)));
+        }
+        if instance <= proposer.reported || instance < self.members.newest_from() {
+            return Some((self.own_value(instance, EntryKind::NoOp, Bytes::new()), Origin::Filler));
+        }
+        let proposal = (!proposer.queue.is_empty()).then(|| proposer.queue.remove(0))?;
+        Some((self.value(instance, EntryKind::Command, proposal), Origin::Free))
+    }
+
+    fn value(&self, index: LogIndex, kind: EntryKind, proposal: Proposal) -> Arc<Entry> {
+        let Proposal { client, number, class, tags, payload } = proposal;
+        let (term, log_time) = (self.hard.promised.round, self.now.wall);
+        Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
+    }
+
+    /// A value that no client asked for.
+    pub(super) fn own_value(&self, instance: LogIndex, kind: EntryKind, payload: Bytes) -> Arc<Entry> {
+        self.value(instance, kind, Proposal::new(ClientId(0), RequestNumber(0), payload))
+    }
+
+    /// Phase 2a. Votes for the same value in earlier ballots do not count: a ballot between them can still win.
+    pub(super) fn propose(&mut self, value: Arc<Entry>, origin: Origin, out: &mut Effects) {
+        let Some(proposer) = &mut self.proposer else { return };
+        let ballot = proposer.ballot;
+        let mut accepted_by = Vec::new();
+        if !self.rules.on(Rule::PaxosCountOneBallot) {
+            let holders = proposer.peers.iter().filter(|peer| peer.votes.iter().any(|vote| vote.value == value));
+            holders.for_each(|peer| accepted_by.push(peer.node));
+        }
+        proposer.slots.push(Slot { value: Arc::clone(&value), accepted_by, chosen: false, overdue: false });
+        out.note(|| Event::Proposed(ballot, value.index, origin));
+        self.send_accepts(&value, &[], out);
+    }
+
+    pub(super) fn send_accepts(&mut self, value: &Arc<Entry>, except: &[NodeId], out: &mut Effects) {
+        for to in self.members.at(value.index).voters.clone() {
+            if !except.contains(&to) {
+                self.send(to, self.hard.promised, Body::Accept(Arc::clone(value)), None, out);
+            }
+        }
+    }
+
+    /// Queues a client's command. A proposer does so already in phase 1.
+    pub(super) fn on_propose(&mut self, proposal: Proposal, out: &mut Effects) {
+        let (bytes, limit) = (proposal.payload.len() as u64, self.settings.max_entry_bytes);
+        let refusal = match &mut self.proposer {
+            None => Outcome::NotLeader { leader: self.leader },
+            Some(_) if bytes > u64::from(limit) => Outcome::TooLarge { bytes, limit },
+            Some(proposer) if proposer.queue.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
+            Some(proposer) => return proposer.queue.push(proposal),
+        };
+        out.answer(proposal.client, proposal.number, refusal);
+    }
+
+    pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
+        self.proposer.as_deref_mut().filter(|proposer| proposer.ballot == ballot)
+    }
+
+    /// Gives way to a higher ballot. Two proposers that try again at once can outbid each other for ever (§2.4).
+    pub(super) fn yield_to(&mut self, ballot: Ballot, out: &mut Effects) {
+        if self.proposer.as_ref().is_some_and(|proposer| proposer.ballot < ballot) {
+            self.become_follower(StepDown::Preempted(ballot), out);
+            if !self.rules.on(Rule::PaxosRandomBackOff) {
+                self.become_candidate(out);
+            }
+        }
+    }
+
+    pub(super) fn become_follower(&mut self, reason: StepDown, out: &mut Effects) {
+        self.refuse_waiting(out);
+        if let Some(proposer) = self.proposer.take() {
+            out.note(|| Event::SteppedDown(proposer.ballot, reason));
+            self.leader = None;
+            self.back_off();
+        }
+    }
+
+    /// Answers all who wait for a ballot that ends. A later ballot may still choose a value that was proposed.
+    fn refuse_waiting(&self, out: &mut Effects) {
+        let Some(proposer) = &self.proposer else { return };
+        for slot in proposer.slots.iter().filter(|slot| slot.value.kind == EntryKind::Command) {
+            out.answer(slot.value.client, slot.value.number, Outcome::Unknown);
+        }
+        let commands = proposer.queue.iter().map(|proposal| (proposal.client, proposal.number));
+        let reads = proposer.reads.iter().map(|read| (read.request.client, read.request.number));
+        for (client, number) in commands.chain(reads) {
+            out.answer(client, number, Outcome::NotLeader { leader: None });
+        }
+        if let Some(index) = proposer.change {
+            out.note(|| Event::Change(Change::Abandoned));
+            out.answer_operator(OperatorAnswer::ChangeOver { index, fate: ChangeFate::Unknown });
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Do the claims of "Paxos Made Simple" hold, and do the bounds?
+//!
+//! The tests deliver messages by hand. The laboratory covers random faults, and has a witness for each rule.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Ballot, Body, Config, Effects, HardState, Message, Paxos, Settings};
+use crate::entry::{EntryKind, Proposal};
+use crate::membership::{Membership, MembershipChange};
+use crate::protocol::{Effect, Input, Outcome, Protocol, ReadRequest, Role};
+use crate::rules::AllOn;
+use crate::storage::DiskImage;
+use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Span, Term};
+
+const WINDOW: u32 = 3;
+const ALL: &[u32] = &[1, 2, 3, 4, 5];
+
+/// Five nodes with instant disks. The first ones vote.
+struct Cluster {
+    config: Config,
+    nodes: Vec<(Paxos, DiskImage<HardState>)>,
+    now: Now,
+    mail: VecDeque<(NodeId, NodeId, Message)>,
+    /// Each message so far, and whether it waited for a write.
+    sent: Vec<(Body, bool)>,
+    answers: Vec<Outcome>,
+    reads: Vec<LogIndex>,
+}
+
+impl Cluster {
+    /// n1 has finished phase 1.
+    fn led(voters: u32) -> Self {
+        let settings =
+            Settings { window: WINDOW, max_queued: 8, retained_entries: 0, chunk_bytes: 4, ..Settings::default() };
+        let config = Config { voters: (1..=voters).map(NodeId).collect(), settings, rules: AllOn };
+        let now = Now::default();
+        let start = |id: &u32| {
+            let disk = DiskImage::formatted(1, NodeId(*id), Membership::of(config.voters.clone()));
+            (Paxos::recover(&config, NodeId(*id), &disk, 1, now), disk)
+        };
+        let nodes = ALL.iter().map(start).collect();
+        let mut cluster =
+            Self { config, nodes, now, mail: VecDeque::new(), sent: vec![], answers: vec![], reads: vec![] };
+        cluster.timeout(1).run(ALL);
+        cluster
+    }
+
+    fn node(&self, id: u32) -> &Paxos {
+        &self.nodes[id as usize - 1].0
+    }
+
+    /// The commands in a node's log; a dash stands for any other entry.
+    fn log(&self, id: u32) -> String {
+        let entries = self.node(id).log().iter();
+        entries.map(|entry| if entry.kind == EntryKind::Command { char::from(entry.payload[0]) } else { '-' }).collect()
+    }
+
+    fn step(&mut self, id: u32, input: Input<Message>) -> &mut Self {
+        let (node, disk) = &mut self.nodes[id as usize - 1];
+        let (mut inputs, mut out) = (VecDeque::from([input]), Effects::new());
+        while let Some(input) = inputs.pop_front() {
+            node.step(self.now, input, &mut out);
+            for effect in out.drain() {
+                match effect {
+                    Effect::Send { to, message, after } => {
+                        self.sent.push((message.body.clone(), after.is_some()));
+                        self.mail.push_back((NodeId(id), to, message));
+                    }
+                    Effect::Write(write) => {
+                        disk.apply(&write).expect("writes continue the log");
+                        inputs.push_back(Input::Written(write.ticket));
+                    }
+                    Effect::Apply { through, .. } | Effect::Restore { index: through } => {
+                        inputs.push_back(Input::Applied { through, results: vec![] });
+                    }
+                    Effect::Snapshot { index } => {
+                        inputs.push_back(Input::SnapshotTaken { index, digest: Digest(0), data: "ten bytes.".into() });
+                    }
+                    Effect::Answer { outcome, .. } => self.answers.push(outcome),
+                    Effect::Read { index, .. } => self.reads.push(index),
+                    Effect::Broken(fact) => panic!("{fact}"),
+                    Effect::AnswerOperator(_) | Effect::Note(_) | Effect::Project { .. } => {}
+                }
+            }
+        }
+        self
+    }
+
+    fn timeout(&mut self, id: u32) -> &mut Self {
+        self.now.mono =
+            self.node(id).next_deadline().expect("its timer runs").max(self.now.mono + Span::from_millis(50));
+        self.step(id, Input::DeadlineReached)
+    }
+
+    /// Proposes one command for each letter.
+    fn propose(&mut self, id: u32, letters: &str) -> &mut Self {
+        let proposal = |letter| Proposal::new(ClientId(1), RequestNumber(1), vec![letter]);
+        self.step(id, Input::Propose(letters.bytes().map(proposal).collect()))
+    }
+
+    fn read(&mut self, id: u32) -> &mut Self {
+        self.step(id, Input::Read(vec![ReadRequest::linearizable(ClientId(1), RequestNumber(1), Bytes::new())]))
+    }
+
+    fn restart(&mut self, id: u32) -> &mut Self {
+        let (node, disk) = &mut self.nodes[id as usize - 1];
+        disk.incarnation.0 += 1;
+        *node = Paxos::recover(&self.config, NodeId(id), disk, 2, self.now);
+        self
+    }
+
+    /// Delivers all messages to these nodes, and loses the others.
+    fn run(&mut self, reachable: &[u32]) -> &mut Self {
+        while let Some((from, to, message)) = self.mail.pop_front() {
+            if reachable.contains(&to.0) {
+                self.step(to.0, Input::Receive { from, message });
+            }
+        }
+        self
+    }
+
+    /// n4 becomes a learner, and n1 proposes that it replaces all three voters.
+    fn replacing() -> Self {
+        let mut cluster = Self::led(3);
+        let add = MembershipChange { add: vec![NodeId(4)], ..MembershipChange::default() };
+        cluster.step(1, Input::Reconfigure(add)).run(ALL).timeout(1).run(ALL);
+        let (promote, remove) = (vec![NodeId(4)], cluster.config.voters.clone());
+        cluster.step(1, Input::Reconfigure(MembershipChange { promote, remove, ..MembershipChange::default() }));
+        cluster
+    }
+}
+
+/// §2.2, P1a: "An acceptor can accept a proposal numbered n iff it has not responded to a prepare request having a
+/// number greater than n."
+#[test]
+fn an_acceptor_rejects_a_ballot_below_its_promise_also_after_a_restart() {
+    let mut cluster = Cluster::led(3);
+    cluster.timeout(3).run(&[2]).restart(2).propose(1, "x").run(&[1, 2]);
+    assert_eq!(cluster.node(2).hard.accepted, []);
+    assert_eq!((cluster.node(1).role(), &cluster.answers[..]), (Role::Follower, &[Outcome::Unknown][..]));
+}
+
+/// §2.2, P2b: "If a proposal with value v is chosen, then every higher-numbered proposal issued by any proposer has
+/// value v."
+#[test]
+fn a_value_that_no_node_knows_to_be_chosen_stays_chosen() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "x").run(&[2]).restart(2);
+    assert_eq!([1, 2, 3].map(|id| cluster.log(id)), [""; 3]);
+    assert_eq!(cluster.timeout(3).propose(3, "y").run(&[2, 3]).log(3), "xy");
+}
+
+/// §2.2: "v is the value of the highest-numbered proposal among the responses".
+#[test]
+fn the_highest_reported_ballot_gives_the_value() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "x").run(&[]).timeout(3).run(&[2, 3]).propose(3, "y").run(&[2]);
+    assert_eq!(cluster.timeout(2).run(&[1, 2]).log(1), "y");
+}
+
+/// §2.5: "An acceptor records its intended response in stable storage before actually sending the response."
+#[test]
+fn only_prepare_promise_and_accepted_wait_for_the_disk() {
+    for (body, waited) in &Cluster::led(3).propose(1, "x").run(ALL).sent {
+        assert_eq!(*waited, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
+    }
+}
+
+/// §2.5: a proposer "begins phase 1 with a higher proposal number than any it has already used".
+#[test]
+fn a_restarted_proposer_uses_a_new_ballot() {
+    assert_eq!(Cluster::led(3).restart(1).timeout(1).node(1).promised(), Ballot { round: Term(2), node: NodeId(1) });
+}
+
+/// §3: the effective cost of a command "is the cost of executing only phase 2".
+#[test]
+fn a_stable_leader_runs_phase_one_once() {
+    let mut cluster = Cluster::led(3);
+    assert_eq!(cluster.propose(1, "abcdefg").run(ALL).log(3), "abcdefg");
+    let count = |is: fn(&Body) -> bool| cluster.sent.iter().filter(|(body, _)| is(body)).count();
+    assert_eq!((count(|body| *body == Body::Prepare), count(|body| matches!(body, Body::Accept(_)))), (2, 14));
+}
+
+/// §3: a new leader fills a gap with "a special 'no-op' command that leaves the state unchanged".
+#[test]
+fn a_gap_blocks_execution_until_a_new_leader_fills_it() {
+    let mut cluster = Cluster::led(3);
+    assert_eq!(cluster.propose(1, "x").run(&[]).propose(1, "y").run(ALL).log(1), "");
+    assert_eq!(cluster.timeout(2).run(&[2, 3]).log(3), "-y");
+}
+
+/// §3: a leader "can propose commands i + 1 through i + α after commands 1 through i are chosen".
+#[test]
+fn a_leader_without_a_quorum_holds_one_window_and_one_queue_and_then_gives_up() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "abc").propose(1, "defghijkl").run(&[]);
+    assert_eq!(cluster.node(1).hard.accepted.len(), WINDOW as usize);
+    assert_eq!(cluster.answers, [Outcome::Overloaded]);
+    for _ in 0..12 {
+        cluster.timeout(1).run(&[]);
+    }
+    assert_eq!((cluster.node(1).role(), cluster.answers.len()), (Role::Follower, 12));
+}
+
+/// §3: the servers of instance i + α are "specified by the state after execution of the ith state machine command".
+#[test]
+fn disjoint_members_take_over_one_window_after_the_change() {
+    let mut cluster = Cluster::replacing();
+    cluster.run(ALL).restart(2);
+    let voters = |instance| cluster.node(2).members.at(LogIndex(instance)).voters.len();
+    assert_eq!((voters(6), voters(7)), (3, 1), "the change is instance 4");
+    assert_eq!(cluster.timeout(1).run(ALL).timeout(1).node(1).role(), Role::Learner);
+    assert_eq!(cluster.timeout(4).propose(4, "x").log(4), "------x");
+}
+
+#[test]
+fn a_learner_that_missed_its_promotion_finds_it_without_a_leader() {
+    let mut cluster = Cluster::replacing();
+    cluster.run(&[1, 2, 3]).restart(1).timeout(4).run(ALL).timeout(4);
+    assert_eq!(cluster.node(4).role(), Role::Leader);
+}
+
+#[test]
+fn a_leader_that_fetches_another_value_for_its_instance_steps_down() {
+    let mut cluster = Cluster::led(5);
+    cluster.propose(1, "x").run(&[2]).timeout(5).propose(5, "y").run(&[3, 4, 5]);
+    let body = Body::Values(cluster.node(5).log().iter().map(Arc::clone).collect());
+    let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex(1), body };
+    cluster.step(1, Input::Receive { from: NodeId(5), message });
+    assert_eq!(cluster.node(1).role(), Role::Follower);
+    assert_eq!(cluster.timeout(1).run(&[1, 2]).log(2), "y");
+}
+
+#[test]
+fn a_proposer_behind_a_snapshot_fetches_it_before_it_proposes() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "ab").run(&[1, 2]).step(2, Input::TakeSnapshot).timeout(3).propose(3, "c").run(&[2, 3]);
+    assert_eq!((cluster.log(3).as_str(), cluster.node(3).applied), ("c", LogIndex(3)));
+    assert_eq!(cluster.nodes[2].1.snapshot, cluster.nodes[1].1.snapshot);
+    assert_eq!(cluster.nodes[2].1.hard.accepted, [], "the log replaces the votes");
+}
+
+#[test]
+fn a_new_leader_reads_what_phase_one_found_and_the_old_one_reads_nothing() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "x").run(&[2]).timeout(3).read(3).run(&[2, 3]).read(1).run(ALL);
+    assert_eq!(cluster.reads, [LogIndex(1)]);
+}
+
+#[test]
+fn a_node_without_its_store_stays_silent() {
+    let mut cluster = Cluster::led(3);
+    cluster.nodes[1].1 = DiskImage::empty();
+    cluster.restart(2).timeout(3).run(&[2, 3]);
+    assert_eq!((cluster.node(3).role(), cluster.node(2).next_deadline()), (Role::Candidate, None));
+}

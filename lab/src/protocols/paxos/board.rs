@@ -1,0 +1,85 @@
+//! What has each acceptor accepted, and who knows what is chosen?
+//!
+//! Rows are nodes, and columns are instances. A heading tells what no single node can see: the write that completes a
+//! quorum chooses the value, before any Accepted arrives.
+
+use quorumscope_core::protocols::paxos::{HardState, Vote};
+use quorumscope_core::quorum::majority;
+use quorumscope_core::record::AnyHard;
+use quorumscope_core::types::{LogIndex, NodeId};
+
+use super::present::replica;
+use crate::text::text;
+use crate::trace::face::{self, Board, Cell, Heading, Reached, Row, Table, runs};
+use crate::view::{NodeView, View};
+
+const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \
+                   that the value is chosen. Only votes of one ballot add up to a majority.";
+
+pub(super) fn board(view: &View, most: usize) -> Board {
+    let newest = |node: &NodeView| {
+        let votes = hard(node.hard.as_ref()).map_or(&[][..], |hard| &hard.accepted);
+        votes.iter().map(|vote| vote.value.index.0).fold(node.last_index().0, u64::max)
+    };
+    let last = view.nodes.values().map(newest).fold(1, u64::max);
+    let instances = || (last.saturating_sub(most as u64)..last).map(|before| LogIndex(before + 1));
+    let row = |(id, node): (&NodeId, &NodeView)| {
+        let ballot = hard(node.hard.as_ref()).map(|hard| hard.promised).filter(|ballot| ballot.round.0 > 0);
+        let cells = instances().map(|instance| cell(node, instance)).collect();
+        Row { node: *id, up: runs(node), note: text!("promised {ballot}", ballot), cells }
+    };
+    let columns = instances().map(|instance| heading(view, instance)).collect();
+    Board::Table(Table { key: KEY, columns, rows: view.nodes.iter().map(row).collect() })
+}
+
+fn hard(any: Option<&AnyHard>) -> Option<&HardState> {
+    if let AnyHard::Paxos(hard) = any? { Some(hard) } else { None }
+}
+
+fn stored(node: &NodeView, instance: LogIndex) -> Option<&Vote> {
+    hard(node.durable_hard.as_ref())?.vote(instance)
+}
+
+fn knows(node: &NodeView, instance: LogIndex) -> bool {
+    instance <= node.last_index() || replica(node).is_some_and(|replica| replica.ahead.contains(&instance))
+}
+
+fn heading(view: &View, instance: LogIndex) -> Heading {
+    let by: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node, instance)).map(|(id, _)| *id).collect();
+    let (reached, state) = if view.nodes.values().any(|node| node.status.applied >= instance) {
+        (Reached::Done, "executed")
+    } else if !by.is_empty() {
+        (Reached::Done, "known to {by}")
+    } else if view.decided.contains_key(&instance) || is_chosen_after_gap(view, instance) {
+        (Reached::Half, "chosen, nobody knows")
+    } else {
+        (Reached::Open, "not chosen")
+    };
+    Heading { label: instance.to_string(), state: text!(state, by), reached }
+}
+
+/// The oracle reports instances in order. After a gap, the board counts the votes of the current voters.
+fn is_chosen_after_gap(view: &View, instance: LogIndex) -> bool {
+    let voters = view.members().voters;
+    let ballots = || voters.iter().filter_map(|id| Some(stored(view.nodes.get(id)?, instance)?.ballot));
+    let has_quorum =
+        |ballot| ballots().filter(|other| *other == ballot).count() >= majority(voters.len() as u32) as usize;
+    instance.0 > view.decided.len() as u64 + 1 && ballots().any(has_quorum)
+}
+
+fn cell(node: &NodeView, instance: LogIndex) -> Cell {
+    let vote = hard(node.hard.as_ref()).and_then(|hard| hard.vote(instance));
+    let entry = node.entry(instance).or(vote.map(|vote| &vote.value));
+    let (reached, short, long) = match (entry, knows(node, instance)) {
+        (Some(_), true) => (Reached::Done, "{value}", "knows that {value} is chosen"),
+        (None, true) => (Reached::Done, "✓", "knows the chosen value"),
+        (None, false) => (Reached::Open, "", "has accepted nothing"),
+        (Some(_), false) => {
+            let reached = if stored(node, instance) == vote { Reached::Half } else { Reached::Open };
+            (reached, "{value} @{ballot}", "accepted {value} in ballot {ballot}")
+        }
+    };
+    let (value, ballot) = (entry.map(|entry| face::entry(entry).label), vote.map(|vote| vote.ballot));
+    let term = ballot.map(|ballot| ballot.round).or(entry.map(|entry| entry.term));
+    Cell { text: text!(short, value, ballot), words: text!(long, value, ballot), term, reached }
+}

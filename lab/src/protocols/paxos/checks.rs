@@ -1,0 +1,222 @@
+//! Which values are chosen, and do the nodes learn only those?
+//!
+//! The oracle reads disks, not messages. A value is chosen once a quorum of its instance's members has ever stored it
+//! in one ballot. Some of them may hold a later vote by now, so the oracle keeps all votes.
+
+use std::sync::Arc;
+
+use quorumscope_core::entry::{Entry, EntryKind, Proposal, stamp};
+use quorumscope_core::log::Log;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::paxos::Vote;
+use quorumscope_core::quorum::majority;
+use quorumscope_core::record::{AnyHard, Role};
+use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
+
+use crate::check::early::{Committed, Name};
+use crate::check::execution::{Execution, describe, describe_both};
+use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
+use crate::check::{AfterStep, ByzantineChecks, Checks, Stored};
+use crate::view::Violation;
+
+/// The checkers of one run.
+#[derive(Clone)]
+pub(super) struct PaxosChecks {
+    window: u64,
+    /// The voters, each set with its first instance.
+    voters: Vec<(u64, Vec<NodeId>)>,
+    /// For each instance from 1, every vote that an acceptor has stored.
+    votes: Arc<Vec<Vec<(NodeId, Vote)>>>,
+    /// The chosen prefix, with the log times that replicas compute.
+    chosen: Arc<Vec<Arc<Entry>>>,
+    fresh: Vec<(LogIndex, Term)>,
+    execution: Execution,
+    /// Logs hold only chosen values, so agreement, validity, integrity and durability are as in the Byzantine protocols.
+    logs: ByzantineChecks,
+}
+
+impl PaxosChecks {
+    pub(super) fn new(voters: &[NodeId], window: u32) -> Self {
+        Self {
+            window: window.into(),
+            voters: vec![(1, voters.to_vec())],
+            votes: Arc::default(),
+            chosen: Arc::default(),
+            fresh: Vec::new(),
+            execution: Execution::default(),
+            logs: ByzantineChecks::default(),
+        }
+    }
+
+    fn stored(&mut self, at: Time, node: NodeId, vote: &Vote) {
+        let mut position = vote.value.index.previous().0 as usize;
+        let votes = Arc::make_mut(&mut self.votes);
+        votes.resize_with(votes.len().max(position + 1), Vec::new);
+        votes[position].push((node, vote.clone()));
+        // The members of an instance follow from the chosen prefix, so an instance after a gap waits.
+        while position <= self.chosen.len()
+            && let Some(value) = self.winner(at, position)
+            && position == self.chosen.len()
+        {
+            if value.kind == EntryKind::Configuration
+                && let Some(members) = Membership::decode(&value.payload)
+            {
+                self.voters.push((value.index.0 + self.window, members.voters));
+            }
+            self.fresh.push((value.index, value.term));
+            let log_time = stamp(self.chosen.last().map(|last| last.log_time), value.log_time);
+            Arc::make_mut(&mut self.chosen).push(Arc::new(Entry { log_time, ..Entry::clone(&value) }));
+            position += 1;
+        }
+    }
+
+    /// The value that a quorum has stored in one ballot. Reports a second such value.
+    fn winner(&mut self, at: Time, position: usize) -> Option<Arc<Entry>> {
+        let (votes, instance) = (self.votes.get(position)?, position as u64 + 1);
+        let (_, voters) = self.voters.iter().rfind(|(from, _)| *from <= instance)?;
+        let mut winners = votes.iter().map(|(_, vote)| vote).filter(|vote| {
+            let stored = |voter: &&NodeId| votes.iter().any(|(node, other)| node == *voter && other == *vote);
+            voters.iter().filter(stored).count() >= majority(voters.len() as u32) as usize
+        });
+        let first = winners.next()?;
+        if let Some(second) = winners.find(|vote| vote.value != first.value) {
+            let ((x, y), a, b) = (describe_both(&first.value, &second.value), first.ballot, second.ballot);
+            let detail = format!("instance {instance} chose {x} in ballot {a}, and {y} in ballot {b}");
+            self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
+        }
+        Some(Arc::clone(&first.value))
+    }
+}
+
+impl Checks for PaxosChecks {
+    fn asked(&mut self, proposal: &Proposal) {
+        self.logs.asked(proposal);
+    }
+
+    fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        if let Some(entry) = append.iter().find(|entry| self.decided_entry(entry.index) != Some(entry)) {
+            let (node, value, instance) = (seen.node, describe(entry), entry.index);
+            let detail = format!("{node} learned {value} for instance {instance}, which is not the chosen value");
+            self.execution.report(seen.at, Some(node), (COMMIT_IS_DECIDED, detail));
+        }
+        self.logs.log_changed(seen, truncate, append);
+    }
+
+    /// Paxos is safe with any number of leaders.
+    fn status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
+
+    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
+        self.logs.commit_changed(at, node, commit, log);
+    }
+
+    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
+        self.logs.durable(at, node, image, from);
+    }
+
+    fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
+        if let AnyHard::Paxos(hard) = hard {
+            hard.accepted.iter().for_each(|vote| self.stored(at, node, vote));
+        }
+    }
+
+    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
+        self.logs.crashed(at, node, image);
+    }
+
+    fn store_lost(&mut self, node: NodeId) {
+        self.logs.store_lost(node);
+    }
+
+    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+        self.execution.applied(at, node, entry);
+    }
+
+    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+        self.execution.state(at, node, index, state);
+    }
+
+    fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
+        self.chosen.get(usize::try_from(index.0.checked_sub(1)?).ok()?).map(Arc::as_ref)
+    }
+
+    fn has_news(&self) -> bool {
+        !self.fresh.is_empty() || self.execution.has_findings() || self.logs.has_news()
+    }
+
+    fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
+        self.logs.take_decided();
+        std::mem::take(&mut self.fresh)
+    }
+
+    fn take_findings(&mut self) -> Vec<Violation> {
+        let mut findings = self.execution.take_findings();
+        findings.append(&mut self.logs.take_findings());
+        findings
+    }
+}
+
+impl Committed for PaxosChecks {
+    fn name_at(&self, index: LogIndex) -> Option<Name> {
+        self.decided_entry(index).map(|entry| (entry.client, entry.number))
+    }
+
+    fn through(&self) -> LogIndex {
+        LogIndex(self.chosen.len() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::entry::{Class, Tags};
+    use quorumscope_core::protocols::paxos::Ballot;
+    use quorumscope_core::types::{ClientId, RequestNumber, Wall};
+
+    use super::*;
+
+    /// Stores votes (node, instance, round, value) at three voters with a window of 2. The value 0 makes n4 the only
+    /// voter. Returns the length of the chosen prefix and the number of violations.
+    fn after(votes: &[(u32, u64, u64, u64)]) -> (u64, usize) {
+        let mut checks = PaxosChecks::new(&[1, 2, 3].map(NodeId), 2);
+        for &(node, instance, round, value) in votes {
+            let value = Arc::new(Entry {
+                index: LogIndex(instance),
+                term: Term(1),
+                kind: if value == 0 { EntryKind::Configuration } else { EntryKind::Command },
+                log_time: Wall(0),
+                client: ClientId(1),
+                number: RequestNumber(value),
+                class: Class::Critical,
+                tags: Tags::new(),
+                payload: Membership::of(vec![NodeId(4)]).encode(),
+            });
+            checks.stored(
+                Time(0),
+                NodeId(node),
+                &Vote { ballot: Ballot { round: Term(round), node: NodeId(1) }, value },
+            );
+        }
+        (checks.through().0, checks.take_findings().len())
+    }
+
+    #[test]
+    fn only_distinct_voters_of_one_ballot_choose() {
+        assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 1, 7), (4, 1, 1, 7), (2, 1, 3, 7)]), (0, 0));
+    }
+
+    #[test]
+    fn a_vote_counts_after_a_later_one_has_replaced_it() {
+        assert_eq!(after(&[(1, 1, 1, 7), (1, 1, 2, 7), (2, 1, 1, 7)]), (1, 0));
+    }
+
+    #[test]
+    fn a_second_chosen_value_is_a_violation() {
+        assert_eq!(after(&[(1, 1, 1, 7), (2, 1, 1, 7), (2, 1, 2, 8), (3, 1, 2, 8)]), (1, 1));
+    }
+
+    #[test]
+    fn new_voters_decide_one_window_after_their_change() {
+        let old = [(1, 2, 1, 7), (2, 2, 1, 7), (1, 1, 1, 0), (2, 1, 1, 0), (1, 3, 1, 8), (2, 3, 1, 8)];
+        assert_eq!(after(&old), (2, 0));
+        assert_eq!(after(&[&old[..], &[(4, 3, 2, 9)]].concat()), (3, 0));
+    }
+}

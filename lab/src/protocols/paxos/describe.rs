@@ -1,0 +1,163 @@
+//! What does each event of Multi-Paxos mean? Sections are those of "Paxos Made Simple".
+
+use quorumscope_core::protocol::ChangeRefusal;
+use quorumscope_core::protocols::paxos::{Ballot, Change, Event, Origin, StepDown};
+use quorumscope_core::rules::Rule;
+
+use crate::text::{Count, Value};
+use crate::trace::describe::{Basis, Description, RoleCause, Succession, with};
+use crate::trace::lanes::Track;
+use crate::trace::operator::Answer;
+
+const PREPARE: Basis = Basis("A proposer first asks a majority which values may be chosen already.", "Paxos §2.2");
+const PROMISE: Basis = Basis("An acceptor accepts no ballot below its promise.", "Paxos §2.2");
+pub(super) const ADOPT: Basis =
+    Basis("If a value is chosen, the highest ballot that a majority reports has that value.", "Paxos §2.2");
+pub(super) const CHOSEN: Basis =
+    Basis("A value is chosen once a majority has accepted it in one ballot.", "Paxos §2.2");
+const LEARN: Basis = Basis("An acceptor cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
+const LEADER: Basis = Basis("Progress needs a single proposer. Safety does not.", "Paxos §2.4");
+const STABLE: Basis = Basis("One phase 1 covers all later instances.", "Paxos §3");
+const ORDER: Basis = Basis("Replicas execute instances in order, so each instance needs a value.", "Paxos §3");
+const WINDOW: Basis = Basis("A change of members takes effect one window after its own instance.", "Paxos §3");
+const READ: Basis = Basis("A leader reads only after it has ruled out values that other ballots chose.", "Paxos §3");
+pub(super) const SNAPSHOT: Basis =
+    Basis("A snapshot replaces executed instances.", "Paxos Made Moderately Complex §4.2");
+
+const BALLOT: Track = Track::new("ballot of n{number}", &["prepare"]);
+const INSTANCE: Track = Track::new("instance {number}", &["accept"]);
+
+impl Value for Ballot {
+    fn text(&self) -> String {
+        self.to_string()
+    }
+}
+
+pub(crate) fn describe(event: &Event, out: &mut Description) {
+    match event {
+        Event::BallotStarted(ballot) => with!(out, ballot)
+            .says("{node} started ballot {ballot} and asks for promises.")
+            .headline("{node} started ballot {ballot}")
+            .because(PREPARE)
+            .by(&[Rule::PaxosPersistBeforePrepare])
+            .step(&BALLOT, ballot.round, ballot.node.0.into(), 0)
+            .role(RoleCause::Change)
+            .succession(Succession::Campaigned),
+        Event::Promised(ballot, votes) => with!(out, ballot, votes = Count::Votes(*votes as usize))
+            .says("{node} promised ballot {ballot} and reports {votes}.")
+            .detail("{node} promised ballot {ballot}")
+            .because(PROMISE)
+            .by(&[Rule::PaxosPersistPromise]),
+        Event::Rejected(ballot, promised) => with!(out, ballot, promised)
+            .says("{node} rejected ballot {ballot}: it has promised {promised}.")
+            .detail("{node} rejected ballot {ballot}")
+            .because(PROMISE),
+        Event::RejectedNonVoter(ballot) => {
+            with!(out, ballot).says("{node} rejected ballot {ballot}: its proposer is no voter.").because(LEADER)
+        }
+        Event::BecameLeader(ballot, by) => with!(out, ballot, by)
+            .says("{node} leads ballot {ballot} with the promises of {by}.")
+            .headline("{node} leads ballot {ballot}")
+            .because(STABLE)
+            .by(&[Rule::PaxosTrimmedIsChosen])
+            .step(&BALLOT, ballot.round, ballot.node.0.into(), 1)
+            .role(RoleCause::Change)
+            .succession(Succession::Elected("{by} promised ballot {ballot}.")),
+        Event::Proposed(ballot, instance, origin) => {
+            proposed(*origin, with!(out, ballot, instance)).step(&INSTANCE, ballot.round, instance.0, 0)
+        }
+        Event::Accepted(ballot, instance) => with!(out, ballot, instance)
+            .says("{node} accepted the value of ballot {ballot} for instance {instance}.")
+            .detail("{node} accepted instance {instance}")
+            .because(CHOSEN)
+            .by(&[Rule::PaxosPersistAccepted, Rule::PaxosAcceptPromises]),
+        Event::Chosen(ballot, instance, by) => with!(out, ballot, instance, by)
+            .says("{node} learned that instance {instance} is chosen: {by} accepted the value of ballot {ballot}.")
+            .detail("{node} learned that instance {instance} is chosen")
+            .because(CHOSEN)
+            .by(&[Rule::PaxosCountOneBallot, Rule::PaxosExecuteInOrder])
+            .step(&INSTANCE, ballot.round, instance.0, 1),
+        Event::Learned(instance, from) => with!(out, instance, from)
+            .says("{node} learned the values up to instance {instance} from {from}.")
+            .because(LEARN)
+            .by(&[Rule::PaxosChosenNamesBallot]),
+        Event::Followed(ballot) => with!(out, ballot)
+            .says("{node} follows the leader of ballot {ballot}.")
+            .because(LEADER)
+            .role(RoleCause::Change),
+        Event::SteppedDown(ballot, reason) => stepped_down(*reason, with!(out, ballot)),
+        Event::ReadConfirmed(instance) => with!(out, instance)
+            .says("A majority confirmed {node}'s ballot, so it serves a read at instance {instance}.")
+            .because(READ)
+            .by(&[Rule::PaxosReadAfterRecovery]),
+        Event::Compacted(instance) => {
+            with!(out, instance).says("{node} took a snapshot up to instance {instance}.").because(SNAPSHOT)
+        }
+        Event::SnapshotInstalled(instance, from) => with!(out, instance, from)
+            .says("{node} received {from}'s snapshot up to instance {instance}.")
+            .detail("{node} received {from}'s snapshot")
+            .because(SNAPSHOT),
+        Event::Change(change) => changed(change, out.because(WINDOW)),
+    };
+}
+
+fn proposed(origin: Origin, out: &mut Description) -> &mut Description {
+    match origin {
+        Origin::Free => out
+            .says("{node} proposed its own value for instance {instance}: no promise reported one.")
+            .detail("{node} proposed a value for instance {instance}")
+            .because(ADOPT)
+            .by(&[Rule::PaxosOneValueABallot]),
+        Origin::Adopted(earlier) => with!(out, earlier)
+            .says("{node} adopted the value of ballot {earlier} for instance {instance}: a promise reported it.")
+            .headline("{node} adopted the value of ballot {earlier} for instance {instance}")
+            .because(ADOPT)
+            .by(&[Rule::PaxosHighestBallotWins]),
+        Origin::Filler => out.says("{node} proposed a no-op for instance {instance}.").because(ORDER),
+    }
+}
+
+fn stepped_down(reason: StepDown, out: &mut Description) -> &mut Description {
+    match reason {
+        StepDown::Preempted(higher) => {
+            with!(out, higher).reason("it saw ballot {higher}").by(&[Rule::PaxosRandomBackOff])
+        }
+        StepDown::Overtaken => out.reason("another ballot is ahead of it"),
+        StepDown::NoQuorum => out.reason("no majority answers"),
+        StepDown::DiskHangs => out.reason("its disk hangs"),
+        StepDown::Removed => out.reason("it is no voter any more"),
+    }
+    .says("{node} gave up ballot {ballot}: {reason}.")
+    .headline("{node} gave up ballot {ballot}")
+    .because(LEADER)
+    .role(RoleCause::Change)
+    .succession(Succession::SteppedDown("{before} gave up its ballot"))
+}
+
+fn changed<'a>(change: &Change, out: &'a mut Description) -> &'a mut Description {
+    match change {
+        Change::Refused(refusal) => match refusal {
+            ChangeRefusal::NotLeader { .. } => out.reason("it does not lead"),
+            ChangeRefusal::Pending { .. } | ChangeRefusal::NothingCommittedInTerm => {
+                out.reason("earlier instances are still open")
+            }
+            ChangeRefusal::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
+            ChangeRefusal::Nonsense(reason) => with!(out, reason = reason.to_string()),
+        }
+        .says("{node} refused to change the members: {reason}.")
+        .headline("{node} refused to change the members")
+        .answers(Answer::Refused),
+        Change::Proposed(instance) => with!(out, instance)
+            .says("{node} proposed the change of members for instance {instance}.")
+            .headline("{node} proposed the change of members")
+            .answers(Answer::Accepted),
+        Change::Learned(instance, members) => with!(out, instance, members = **members)
+            .says("{node} learned the members from instance {instance} on: {members}.")
+            .by(&[Rule::PaxosPrepareNewMembers])
+            .adopts(members),
+        Change::Executed => out.says("{node}'s change of members is chosen.").answers(Answer::Committed),
+        Change::Abandoned => {
+            out.says("{node} cannot tell whether its change of members is chosen.").answers(Answer::Unknown)
+        }
+    }
+}

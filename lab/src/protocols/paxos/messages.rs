@@ -1,0 +1,65 @@
+//! How does each message of Multi-Paxos look, and what does it say?
+
+use quorumscope_core::protocols::paxos::{Body, Message, Vote};
+
+use crate::text::{Count, text, values};
+use crate::trace::face::kinds::Style;
+use crate::trace::face::{self, Look, MessageFace, MessageKind, Shape};
+
+const fn look(shape: Shape, letter: &'static str, style: Style, words: &'static str, help: &'static str) -> Look {
+    Look { shape, letter, style, words, help }
+}
+
+const PREPARE: &Look = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: asks for a promise");
+const PROMISE: &Look = &look(Shape::Diamond, "P", Style::Answer, "promise", "its answer; − rejects a ballot");
+const ACCEPT: &Look = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: asks to accept a value");
+const ACCEPTED: &Look = &look(Shape::Square, "a", Style::Answer, "accepted", "its answer");
+const CHOSEN: &Look = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: what is chosen, for learners");
+
+pub(super) const KINDS: &[&Look] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
+
+pub(crate) fn face(message: &Message) -> MessageFace {
+    use MessageKind::{Heartbeat, Own, Question, Snapshot};
+    let Message { ballot, chosen, body } = message;
+    let (kind, name, says) = match body {
+        Body::Prepare => (Own(PREPARE), "Prepare {ballot}", "{from} asks {to} to promise ballot {ballot}"),
+        Body::Promise(_) => (Own(PROMISE), "Promise {ballot}", "{from} promises ballot {ballot}; its votes: {votes}"),
+        Body::Accept(_) => {
+            (Own(ACCEPT), "Accept {instance}", "{from} asks {to} to accept {value} for instance {instance}")
+        }
+        Body::Accepted(_) => {
+            (Own(ACCEPTED), "Accepted {instance}", "{from} has accepted {to}'s value for instance {instance}")
+        }
+        Body::Rejected => (Own(PROMISE), "Rejected", "{from} rejects {to}'s ballot; it has promised {ballot}"),
+        Body::Chosen => (Own(CHOSEN), "Chosen {chosen}", "{from} tells {to} that instances up to {chosen} are chosen"),
+        Body::Heartbeat(_) => (Heartbeat, "Heartbeat", "{from} tells {to} that it leads ballot {ballot}"),
+        Body::HeartbeatReply { .. } => (Heartbeat, "Heartbeat reply", "{from} has promised no ballot above {ballot}"),
+        Body::Fetch { .. } => (Question, "Fetch", "{from} asks {to} for the values after instance {chosen}"),
+        Body::Values(_) => (Own(CHOSEN), "Chosen values", "{from} sends {to} {values}"),
+        Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a part of its snapshot"),
+    };
+    let face = kind.face("", values![ballot, chosen]).in_term(ballot.round).says(says);
+    let face = match body {
+        Body::Prepare | Body::Chosen | Body::Fetch { .. } => face,
+        Body::Promise(votes) => face.with(values![votes = list(votes)]).granted(true),
+        Body::Accept(value) => face.with(values![instance = value.index, value = face::entry(value).label]),
+        Body::Accepted(instance) => face.with(values![instance]).granted(true),
+        Body::Rejected => face.granted(false),
+        Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => face.with(values![beat]),
+        Body::Values(values) => face.with(values![values = Count::Entries(values.len() as u64)]),
+        Body::Chunk { meta, total, offset, .. } => face.with(values![index = meta.index, offset, total]),
+    };
+    face.named(name)
+}
+
+fn list(votes: &[Vote]) -> Option<String> {
+    let one = |Vote { ballot, value }: &Vote| {
+        text!(
+            "{value} for instance {instance} in {ballot}",
+            value = face::entry(value).label,
+            instance = value.index,
+            ballot
+        )
+    };
+    votes.iter().map(one).reduce(|all, next| all + ", " + &next)
+}

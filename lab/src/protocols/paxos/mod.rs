@@ -1,0 +1,12 @@
+//! What does the laboratory know about Multi-Paxos?
+
+mod board;
+mod checks;
+pub(crate) mod describe;
+mod explore;
+pub(crate) mod messages;
+pub(crate) mod present;
+pub mod setup;
+pub(crate) mod subject;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,42 @@
+//! How do the surfaces show Multi-Paxos?
+
+use quorumscope_core::protocols::paxos::Replica;
+use quorumscope_core::record::{Detail, Role};
+use quorumscope_core::rules::Rule;
+
+use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
+use super::{board, messages};
+use crate::trace::describe::Basis;
+use crate::trace::face;
+use crate::trace::present::{Presentation, Sections};
+use crate::view::NodeView;
+
+pub(crate) static PRESENTATION: Presentation = Presentation {
+    title: "Multi-Paxos",
+    era: "ballot",
+    role_words: |role| match role {
+        Role::Follower => "acceptor",
+        Role::Candidate => "proposer",
+        Role::PreCandidate | Role::Leader | Role::Learner | Role::Observer | Role::Edge => face::role_words(role),
+    },
+    campaigned: "started a ballot",
+    kinds: messages::KINDS,
+    hard_state: "its promise and votes",
+    durable: (
+        Basis("An acceptor stores its promise and its votes before it answers.", "Paxos §2.5"),
+        &[Rule::PaxosPersistPromise, Rule::PaxosPersistAccepted],
+    ),
+    sections: Sections { network: "Paxos §2.1", clients: "Paxos §3", retries: "Paxos §3", snapshots: SNAPSHOT.1 },
+    commit: CHOSEN,
+    conflict: ADOPT,
+    decided: "Instance {index} is chosen: a majority has stored its value in one ballot.",
+    board: Some(("Instances", board::board)),
+    members_at: |view, node| replica(node).map_or_else(|| view.members_in_log(node), |replica| replica.members.clone()),
+    why_committed: |_, _, _, _, out| _ = out.says(PRESENTATION.decided).because(CHOSEN),
+    ..Presentation::BASE
+};
+
+/// The status of a running node.
+pub(super) fn replica(node: &NodeView) -> Option<&Replica> {
+    if let Detail::Paxos(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
+}

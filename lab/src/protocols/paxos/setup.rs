@@ -1,0 +1,96 @@
+//! What does Multi-Paxos support, and how does a run configure it?
+
+pub use quorumscope_core::protocols::paxos::Settings;
+use quorumscope_core::protocols::paxos::{Body, Config, Message};
+use quorumscope_core::record::Role;
+use quorumscope_core::types::Span;
+
+use crate::protocols::{Configure, Feature, Field, Spec};
+use crate::sim::{AnyConfig, Setup};
+
+pub(crate) const SPEC: Spec = Spec {
+    byzantine: false,
+    features: &[
+        Feature::Learners,
+        Feature::Observers,
+        Feature::IndexReads,
+        Feature::StaleReads,
+        Feature::ManualSnapshots,
+        Feature::LostDisks,
+    ],
+    roles: &[
+        ("acceptor", Role::Follower),
+        ("follower", Role::Follower),
+        ("proposer", Role::Candidate),
+        ("leader", Role::Leader),
+        ("learner", Role::Learner),
+        ("observer", Role::Observer),
+    ],
+    kinds: &[
+        "prepare",
+        "promise",
+        "accept",
+        "accepted",
+        "rejected",
+        "chosen",
+        "heartbeat",
+        "heartbeat-reply",
+        "catch-up",
+    ],
+    counters: &[
+        "elections",
+        "learners promoted",
+        "leaders removed",
+        "nodes replaced",
+        "check-quorum step-downs",
+        "index reads",
+        "stale reads",
+        "entries at observers",
+    ],
+};
+
+pub(crate) fn defaults() -> Settings {
+    Settings::default()
+}
+
+impl Configure for Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        vec![
+            ("election_timeout", Field::Range(&mut self.election_timeout.0, &mut self.election_timeout.1)),
+            ("heartbeat", Field::Duration(&mut self.heartbeat)),
+            ("window", Field::Count(&mut self.window)),
+            ("max_queued", Field::Count(&mut self.max_queued)),
+            ("max_entry_bytes", Field::Count(&mut self.max_entry_bytes)),
+            ("snapshot_threshold", Field::Count(&mut self.snapshot_threshold)),
+            ("retained_entries", Field::Count(&mut self.retained_entries)),
+            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
+        ]
+    }
+
+    fn check(&self) -> Result<(), String> {
+        self.validate().map_err(|error| error.to_string())
+    }
+
+    fn configure(&self, setup: &Setup) -> AnyConfig {
+        AnyConfig::Paxos(Config { voters: setup.voters.clone(), settings: *self, rules: setup.rules })
+    }
+
+    fn longest_timeout(&self) -> Span {
+        self.election_timeout.1
+    }
+}
+
+pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
+    kind == match message.body {
+        Body::Prepare => "prepare",
+        Body::Promise(_) => "promise",
+        Body::Accept(_) => "accept",
+        Body::Accepted(_) => "accepted",
+        Body::Rejected => "rejected",
+        Body::Chosen => "chosen",
+        Body::Heartbeat(_) => "heartbeat",
+        Body::HeartbeatReply { .. } => "heartbeat-reply",
+        Body::Fetch { .. } | Body::Values(_) | Body::Chunk { .. } => "catch-up",
+    }
+}

@@ -1,0 +1,67 @@
+//! How does the simulator run and observe Multi-Paxos?
+
+use quorumscope_core::log::Log;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::paxos::{Body, Message, Paxos};
+use quorumscope_core::record::Role;
+use quorumscope_core::rules::Switches;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::checks::PaxosChecks;
+use crate::adversary::Deceive;
+use crate::check::{Checks, property};
+use crate::sim::{Coverage, Subject};
+
+/// A simulated node.
+pub(crate) type Node = Paxos<Switches>;
+
+pub(crate) const PROPERTIES: &[&str] = &[
+    property::STATE_MACHINE_SAFETY,
+    property::COMMIT_IS_DECIDED,
+    property::DECIDED_IS_FINAL,
+    property::DURABILITY,
+    property::LOG_TIME,
+    property::AGREEMENT,
+    property::VALIDITY,
+    property::INTEGRITY,
+];
+
+impl Deceive for Node {}
+
+impl Subject for Node {
+    fn name(_config: &Self::Config) -> &'static str {
+        "paxos"
+    }
+
+    fn checks(config: &Self::Config) -> Box<dyn Checks> {
+        Box::new(PaxosChecks::new(&config.voters, config.settings.window))
+    }
+
+    fn rules(config: &Self::Config) -> Switches {
+        config.rules
+    }
+
+    fn voters(config: &Self::Config) -> &[NodeId] {
+        &config.voters
+    }
+
+    fn role_and_term(&self) -> (Role, Term) {
+        (self.role(), self.promised().round)
+    }
+
+    fn commit(&self) -> LogIndex {
+        self.log().last_index()
+    }
+
+    fn log(&self) -> &Log {
+        self.log()
+    }
+
+    fn members(&self) -> Option<&Membership> {
+        Some(self.membership())
+    }
+
+    fn count_sent(&self, message: &Message, _config: &Self::Config, coverage: &mut Coverage) {
+        coverage.snapshot_parts += u64::from(matches!(message.body, Body::Chunk { .. }));
+    }
+}

@@ -1,0 +1,60 @@
+//! Do the board and the texts tell what a run of Multi-Paxos does?
+
+use quorumscope_core::record::Record;
+use quorumscope_core::types::Time;
+
+use crate::protocols::ProtocolName;
+use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+use crate::scenario::{Run, Scenario};
+use crate::trace::face::{self, Board, Table};
+use crate::trace::why::explain;
+use crate::view::View;
+
+fn records(scenario: &Scenario) -> Vec<Record> {
+    let mut run = Run::new(scenario).expect("it can run");
+    run.run_to_end();
+    run.take_records()
+}
+
+/// The board after each record, from the first vote in instance 2 on.
+fn boards(scenario: &Scenario) -> Vec<Table> {
+    let mut view = View::default();
+    let after = |record: &Record| {
+        view.fold(record);
+        let Board::Table(table) = face::board(&view, 1)? else { return None };
+        (table.columns[0].label == "2").then_some(table)
+    };
+    records(scenario).iter().filter_map(after).collect()
+}
+
+#[test]
+fn an_instance_is_chosen_before_any_node_knows_it() {
+    let text = include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml");
+    let boards = boards(&Scenario::from_toml(text).expect("a scenario"));
+    let mut states: Vec<_> = boards.iter().map(|table| table.columns[0].state.as_str()).collect();
+    states.dedup();
+    assert_eq!(states, ["not chosen", "chosen, nobody knows", "known to n5", "executed"]);
+}
+
+#[test]
+fn equal_values_of_different_ballots_are_not_chosen() {
+    let text = include_str!("../../../../tests/scenarios/witness/paxos-count-one-ballot.toml");
+    let scenario = Scenario::from_toml(text).expect("a scenario");
+    let table = boards(&Scenario { rules_off: vec![], until: Time(390_000), ..scenario }).pop().expect("a board");
+    let cells: Vec<_> = table.rows.iter().map(|row| row.cells[0].text.as_str()).collect();
+    assert_eq!(cells, ["x=1 @1.n1", "y=1 @2.n2", "x=1 @3.n3"]);
+    assert_eq!((table.columns[0].state.as_str(), table.rows[0].note.as_str()), ("not chosen", "promised 3.n3"));
+}
+
+#[test]
+fn each_record_of_a_heavy_run_has_a_complete_sentence_and_cites_no_other_protocol() {
+    for seed in 0..3 {
+        let records = records(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
+        let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
+        for record in &records {
+            let told = explain(record, ProtocolName::Paxos, find);
+            assert!(!told.sentence.is_empty() && !told.sentence.contains('{'), "{told:?}");
+            assert!(!told.paper.contains("Raft"), "{told:?}");
+        }
+    }
+}
