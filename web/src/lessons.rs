@@ -388,3 +388,47 @@ pub static PBFT: [Page; 3] = [
         source: "PBFT paper, §3",
     },
 ];
+
+/// Single-decree Paxos: when a value is chosen, and what the next proposer does with it.
+pub static PAXOS: [Page; 3] = [
+    Page {
+        when: "100ms",
+        with: "",
+        text: "n2 wants x = 1 for instance 2. It asks the acceptors to promise its ballot (◆ P). With promises from a majority, it asks them to accept the value (■ a).",
+        question: "What comes first?",
+        choices: &[
+            (
+                "n2 learns that x = 1 is chosen, and executes it",
+                "by = '1s'\nstate = { key = 'x', value = '1', on = 'n2' }",
+            ),
+            ("x = 1 is chosen, and no node knows", "by = '1s'\ncommitted = { index = 2 }"),
+        ],
+        why: "A value is chosen once a majority has stored it in one ballot. The answers to n2 are still on their way.",
+        source: PAXOS_2_2,
+    },
+    Page {
+        when: "150ms",
+        with: "[[step]]\nat = '99ms'\ncut = { from = 'n2', to = 'n3' }\n[[step]]\nat = '120ms'\ncrash = 'n2'",
+        text: "This time n1 and n2 accepted x = 1, and n2 crashed before it knew. n3 has never seen x. It starts a higher ballot, and wants y = 1.",
+        question: WHICH_VALUE,
+        choices: X_OR_Y,
+        why: "Any two majorities share an acceptor. n1 reports x = 1 in its promise, so n3 must propose it. y = 1 takes the next instance.",
+        source: PAXOS_2_2,
+    },
+    Page {
+        when: "150ms",
+        with: "[[step]]\nat = '110ms'\ndrop = { kind = 'accept', for = '9ms' }\n[[step]]\nat = '120ms'\ncrash = 'n2'",
+        text: "Now only n2 accepted x = 1 before it crashed. Again n3 starts a higher ballot, and wants y = 1.",
+        question: WHICH_VALUE,
+        choices: X_OR_Y,
+        why: "A majority reports no value, so none is chosen. Its promises keep the older ballot from choosing one later. n3 is free.",
+        source: PAXOS_2_2,
+    },
+];
+
+const PAXOS_2_2: &str = "Paxos Made Simple, §2.2";
+const WHICH_VALUE: &str = "Which value does instance 2 get?";
+const X_OR_Y: &[(&str, &str)] = &[
+    ("x = 1", "by = '1s'\nstate = { key = 'x', value = '1' }"),
+    ("y = 1", "by = '1s'\nstate = { key = 'y', value = '1' }\nnot_committed = { index = 3 }"),
+];

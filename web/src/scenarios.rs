@@ -56,7 +56,7 @@ const fn shown(
 }
 
 /// Those with a lesson, in the order in which they are taught.
-pub static LESSONS: [Built; 8] = [
+pub static LESSONS: [Built; 9] = [
     taught(
         "first-election",
         "Leader election",
@@ -112,6 +112,13 @@ pub static LESSONS: [Built; 8] = [
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
         &lessons::PBFT,
         include_str!("../../tests/scenarios/pbft-two-faced-primary.toml"),
+    ),
+    taught(
+        "paxos-single-decree",
+        "Single-decree Paxos",
+        "|synod|ballot|promise",
+        &lessons::PAXOS,
+        include_str!("../../tests/scenarios/paxos-single-decree.toml"),
     ),
 ];
 
@@ -183,10 +190,11 @@ mod tests {
             ("leader crash", "leader-lost"),
             ("equivocating", "pbft-two-faced-primary"),
             ("raft snapshot", "snapshot"),
+            ("paxos livelock", "paxos-duelling-proposers"),
         ] {
             assert!(found(typed).contains(&id), "{typed}: {:?}", found(typed));
         }
-        assert!(found("paxos").is_empty());
+        assert!(found("zab").is_empty());
     }
 
     #[test]

@@ -39,8 +39,17 @@ fn predict(page: &mut Page, number: usize, choice: usize) -> Outcome {
 }
 
 /// What each page explains: the texts are written for these answers, and the runs have to give them.
-const EXPLAINED: [&[usize]; 8] =
-    [&[3, 0, 1, 1], &[1, 0, 1, 0], &[1, 1, 1], &[0, 1, 1, 1], &[1, 1, 1, 1], &[1, 2, 0], &[2, 1], &[1, 0, 0]];
+const EXPLAINED: [&[usize]; 9] = [
+    &[3, 0, 1, 1],
+    &[1, 0, 1, 0],
+    &[1, 1, 1],
+    &[0, 1, 1, 1],
+    &[1, 1, 1, 1],
+    &[1, 2, 0],
+    &[2, 1],
+    &[1, 0, 0],
+    &[1, 0, 1],
+];
 
 #[test]
 fn every_question_is_decided_by_its_run_as_its_page_explains() {

@@ -3,7 +3,7 @@
 use super::{Built, shown};
 
 /// The others.
-pub static OTHERS: [Built; 30] = [
+pub static OTHERS: [Built; 34] = [
     shown(
         "leader-lost",
         "Leader crash",
@@ -323,5 +323,49 @@ pub static OTHERS: [Built; 30] = [
             "Jump to ↩ and on to the flag ⚑. What is n1 from there on?",
         ],
         include_str!("../../../tests/scenarios/hybrid-members.toml"),
+    ),
+    shown(
+        "paxos-stable-leader",
+        "Multi-Paxos with a stable leader",
+        "|instances",
+        100,
+        &[
+            "n1 has finished phase 1. Which messages does a command need now?",
+            "Crash n1. What does the next leader send first?",
+        ],
+        include_str!("../../../tests/scenarios/paxos-stable-leader.toml"),
+    ),
+    shown(
+        "paxos-duelling-proposers",
+        "Duelling proposers",
+        "|dueling|livelock",
+        100,
+        &[
+            "n2 and n3 start ballots in turn. Watch the promises: why does no Accept succeed?",
+            "Select a rejection and read its reason.",
+        ],
+        include_str!("../../../tests/scenarios/paxos-duelling-proposers.toml"),
+    ),
+    shown(
+        "paxos-chosen-unknown",
+        "Chosen, and nobody knows",
+        "|recovery",
+        100,
+        &[
+            "Watch instance 2: it is chosen just before n1 crashes. How does n5 find the value?",
+            "Crash n2 as well. Does x survive?",
+        ],
+        include_str!("../../../tests/scenarios/paxos-chosen-unknown.toml"),
+    ),
+    shown(
+        "paxos-members",
+        "Paxos changes its members",
+        "|reconfiguration|alpha window",
+        700,
+        &[
+            "n4 and n5 replace n1 and n2 in a moment. Which instance do they decide first?",
+            "Select n1 afterwards: why did it stop leading?",
+        ],
+        include_str!("../../../tests/scenarios/paxos-members.toml"),
     ),
 ];

@@ -22,6 +22,7 @@ mod lecture;
 mod lessons;
 mod links;
 mod page;
+mod paxos;
 mod process;
 mod room;
 mod shape;

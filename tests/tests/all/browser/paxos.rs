@@ -1,0 +1,31 @@
+//! Does the page show that a value is chosen before any node knows it?
+
+use super::cluster::{go_to, open_at, text};
+use super::page::Page;
+use super::process::Server;
+use super::shape::fits_sideways;
+use super::{Look, browse};
+
+const STATE: &str = "[data-testid=positions] thead th:last-child small";
+
+async fn last_cell(page: &Page, node: &str) -> String {
+    text(page, &format!("[data-testid=board-{node}] td:last-child")).await
+}
+
+async fn recover(page: &Page, server: &Server) {
+    open_at(page, server, "paxos-chosen-unknown", 0.14).await;
+    assert_eq!(text(page, STATE).await, "chosen, nobody knows");
+    assert_eq!(last_cell(page, "n2").await, "x=1 @1.n1");
+    assert_eq!(last_cell(page, "n5").await, "");
+    page.screenshot(&format!("{}-paxos-chosen", page.look.name())).await;
+    fits_sideways(page).await;
+
+    go_to(page, 0.3).await;
+    assert_eq!(text(page, STATE).await, "executed");
+    assert_eq!(last_cell(page, "n5").await, "x=1");
+}
+
+#[test]
+fn the_next_leader_finds_a_value_that_no_node_knew_to_be_chosen() {
+    browse(Look::WIDE, recover);
+}
