@@ -45,13 +45,13 @@ pub fn entry(entry: &Entry) -> EntryFace {
         EntryKind::NoOp => EntryFace {
             class: EntryClass::NoOp,
             label: "no-op".into(),
-            text: "no-op: a new leader appends it to commit in its own term".into(),
+            text: "no-op: a new leader appends it to commit in its own term, or to fill a gap".into(),
         },
         EntryKind::Configuration => {
             let (label, text) = match Membership::decode(&entry.payload) {
                 Some(members) => (
                     if members.is_joint() { "joint" } else { "members" },
-                    text!("the members from here on: {members}", members),
+                    text!("the new members: {members}", members),
                 ),
                 None => ("members", "a change of the members".into()),
             };
