@@ -108,10 +108,11 @@ impl<R: Rules> Paxos<R> {
 
     /// The leader answers the clients whose commands it has proposed.
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
-        self.applied = through;
+        self.applied = self.applied.max(through);
         let Some(proposer) = &mut self.proposer else { return };
         for Applied { index, client, number, result } in results {
-            if proposer.slot(index).is_some() {
+            // An immediate executor reports results after their slots are gone.
+            if proposer.slot(index).is_some() || out.is_immediate() {
                 out.answer(client, number, Outcome::Applied { index, result });
             }
         }

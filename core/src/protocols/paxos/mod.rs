@@ -139,10 +139,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Input::DeadlineReached => self.on_election_timer(out),
             Input::Propose(proposals) => proposals.into_iter().for_each(|proposal| self.on_propose(proposal, out)),
             Input::Read(requests) => requests.into_iter().for_each(|request| self.on_read(request, out)),
-            Input::Written(ticket) => {
-                self.persist.complete(ticket);
-                self.backlog = 0;
-            }
+            Input::Written(ticket) => self.on_written(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::Reconfigure(change) => self.on_reconfigure(&change, out),
             Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
@@ -155,6 +152,13 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Input::TransferLeadership { .. } => {}
         }
         self.settle(out);
+        while out.is_immediate() && (self.persist.promise().is_some() || self.applied < self.apply_asked) {
+            if let Some(ticket) = self.persist.promise() {
+                self.on_written(ticket);
+            }
+            self.on_applied(self.apply_asked, Vec::new(), out);
+            self.settle(out);
+        }
     }
 
     fn next_deadline(&self) -> Option<Mono> {
@@ -238,6 +242,11 @@ impl<R: Rules> Paxos<R> {
         if chosen > self.chosen() {
             self.fetch(from, out);
         }
+    }
+
+    fn on_written(&mut self, ticket: Ticket) {
+        self.persist.complete(ticket);
+        self.backlog = 0;
     }
 
     /// Does all that the input has made possible, and ends the step's write.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::{Ballot, Body, Config, Effects, HardState, Message, Paxos, Settings};
 use crate::entry::{EntryKind, Proposal};
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Effect, Input, Outcome, Protocol, ReadRequest, Role};
+use crate::protocol::{Applied, Effect, Input, Outcome, Protocol, ReadRequest, Role};
 use crate::rules::AllOn;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Span, Term};
@@ -126,9 +126,9 @@ impl Cluster {
     fn replacing() -> Self {
         let mut cluster = Self::led(3);
         let add = MembershipChange { add: vec![NodeId(4)], ..MembershipChange::default() };
-        cluster.step(1, Input::Reconfigure(add)).run(ALL).timeout(1).run(ALL);
+        cluster.step(1, Input::Reconfigure(add.into())).run(ALL).timeout(1).run(ALL);
         let (promote, remove) = (vec![NodeId(4)], cluster.config.voters.clone());
-        cluster.step(1, Input::Reconfigure(MembershipChange { promote, remove, ..MembershipChange::default() }));
+        cluster.step(1, Input::Reconfigure(MembershipChange { promote, remove, ..MembershipChange::default() }.into()));
         cluster
     }
 }
@@ -256,4 +256,15 @@ fn a_node_without_its_store_stays_silent() {
     cluster.nodes[1].1 = DiskImage::empty();
     cluster.restart(2).timeout(3).run(&[2, 3]);
     assert_eq!((cluster.node(3).role(), cluster.node(2).next_deadline()), (Role::Candidate, None));
+}
+
+#[test]
+fn an_immediate_executor_reports_only_results() {
+    let (mut node, mut out) = (Cluster::led(1).node(1).clone(), Effects::immediate());
+    let (client, number, index) = (ClientId(1), RequestNumber(1), LogIndex(5));
+    node.step(node.now, Input::Propose(vec![Proposal::new(client, number, "x"); 5]), &mut out);
+    assert_eq!(node.applied, index);
+    let results = vec![Applied { index, client, number, result: Bytes::new() }];
+    node.step(node.now, Input::Applied { through: index, results }, &mut out);
+    assert!(matches!(out.as_slice().last(), Some(Effect::Answer { outcome: Outcome::Applied { .. }, .. })));
 }

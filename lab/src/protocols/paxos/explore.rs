@@ -17,6 +17,7 @@ const COVERS: Covers = [
         "leaders removed",
         "nodes replaced",
         "lost disks",
+        "leadership left for a hung disk",
         "entries at observers",
         "requests refused as overloaded",
     ],

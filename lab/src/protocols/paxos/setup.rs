@@ -22,6 +22,7 @@ pub(crate) const SPEC: Spec = Spec {
         ("acceptor", Role::Follower),
         ("follower", Role::Follower),
         ("proposer", Role::Candidate),
+        ("candidate", Role::Candidate),
         ("leader", Role::Leader),
         ("learner", Role::Learner),
         ("observer", Role::Observer),

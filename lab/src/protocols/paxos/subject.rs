@@ -2,7 +2,7 @@
 
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::paxos::{Body, Message, Paxos};
+use quorumscope_core::protocols::paxos::{Body, Event, Message, Paxos, StepDown};
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
@@ -64,4 +64,9 @@ impl Subject for Node {
     fn count_sent(&self, message: &Message, _config: &Self::Config, coverage: &mut Coverage) {
         coverage.snapshot_parts += u64::from(matches!(message.body, Body::Chunk { .. }));
     }
+}
+
+/// Counts what an event exercises.
+pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+    coverage.left_to_others += u64::from(matches!(event, Event::SteppedDown(_, StepDown::DiskHangs)));
 }

@@ -49,10 +49,9 @@ pub fn entry(entry: &Entry) -> EntryFace {
         },
         EntryKind::Configuration => {
             let (label, text) = match Membership::decode(&entry.payload) {
-                Some(members) => (
-                    if members.is_joint() { "joint" } else { "members" },
-                    text!("the new members: {members}", members),
-                ),
+                Some(members) => {
+                    (if members.is_joint() { "joint" } else { "members" }, text!("the new members: {members}", members))
+                }
                 None => ("members", "a change of the members".into()),
             };
             EntryFace { class: EntryClass::Configuration, label: label.into(), text }
