@@ -141,9 +141,9 @@ fn who_has_read_all_lessons_goes_on_with_the_scenarios() {
     assert_eq!(next(""), LESSONS[0].id);
     assert_eq!(next("first-election=4 figure-8=2"), "figure-8", "where it was left");
     assert_eq!(next("split-vote=3 log-replication=9"), "figure-8", "what was read is not read again");
-    assert_eq!(next("pbft-two-faced-primary=3"), scenarios::OTHERS[0].id);
-    let mut page = open(&LESSONS[7]);
-    page.run(Action::Turn(LESSONS[7].lesson.len()));
+    assert_eq!(next("paxos-single-decree=3"), scenarios::OTHERS[0].id);
+    let mut page = open(&LESSONS[8]);
+    page.run(Action::Turn(LESSONS[8].lesson.len()));
     assert_eq!((page.model.lesson(), page.model.name()), (None, scenarios::OTHERS[0].title.to_owned()));
 }
 

@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(all.len(), scenarios::all().count());
         let mut groups: Vec<&str> = all.iter().map(|built| group(built)).collect();
         groups.dedup();
-        assert_eq!(groups, [texts::LESSONS, "Raft", "PBFT", "HotStuff", "Hybrid"]);
+        assert_eq!(groups, [texts::LESSONS, "Raft", "PBFT", "HotStuff", "Hybrid", "Multi-Paxos"]);
         let some = fitting("network partition");
         assert!(some.len() > 1 && some.len() < all.len() / 2);
     }

@@ -106,7 +106,7 @@ impl<R: Rules> Paxos<R> {
         let (next, newest) = (self.chosen().next(), self.members.newest_from());
         let pending = next < newest || proposer.slots.iter().any(|slot| slot.value.kind == EntryKind::Configuration);
         let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRefusal::Pending { index: next })?;
-        let members = self.membership().after(change).map_err(ChangeRefusal::Nonsense)?;
+        let members = self.membership().after(change).map_err(ChangeRefusal::Invalid)?;
         // A learner within one window has stored that it is a member, so it polls if the leader fails.
         let needed = LogIndex(next.0.saturating_sub(self.window()));
         match change.promote.iter().find(|node| !proposer.has(**node, &|peer| peer.durable >= needed)) {

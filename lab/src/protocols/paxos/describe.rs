@@ -142,7 +142,7 @@ fn changed<'a>(change: &Change, out: &'a mut Description) -> &'a mut Description
                 out.reason("earlier instances are still open")
             }
             ChangeRefusal::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
-            ChangeRefusal::Nonsense(reason) => with!(out, reason = reason.to_string()),
+            ChangeRefusal::Invalid(reason) => with!(out, reason = reason.to_string()),
         }
         .says("{node} refused to change the members: {reason}.")
         .headline("{node} refused to change the members")
