@@ -194,7 +194,7 @@ mod tests {
         ] {
             assert!(found(typed).contains(&id), "{typed}: {:?}", found(typed));
         }
-        assert!(found("zab").is_empty());
+        assert!(found("tendermint").is_empty());
     }
 
     #[test]
