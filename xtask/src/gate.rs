@@ -1,10 +1,8 @@
 //! What must pass before a change is merged?
 //!
-//! A list of steps from cheap to dear, each timed; a failing one names the
-//! command that repeats it, and the others still run. Clippy, the tests and the
-//! documentation share one profile, and the wasm tests another target of it, so
-//! that little is compiled twice. Left out: a check against the database of
-//! advisories, which lives on a host that a build without network cannot ask.
+//! A list of timed steps. A failing step names the command that repeats it, and the others still run. The optimised wasm
+//! builds use one core each, so they run beside the native builds. The tests run last, with the machine to themselves.
+//! Left out: a check against the database of advisories, which a build without network cannot reach.
 
 use crate::{house, licences, package, page, place, size, tools};
 use anyhow::{Result, bail};
@@ -18,7 +16,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 11] = [
+const STEPS: [Step; 12] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -27,10 +25,14 @@ const STEPS: [Step; 11] = [
     Step { name: "docs", shows: "the documentation builds without warnings", check: docs },
     Step { name: "page", shows: "the page builds and keeps to its size", check: page_in_budget },
     Step { name: "package", shows: "the npm package builds and works in Node", check: package::test },
-    Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
+    Step { name: "build", shows: "the native tests build", check: build_tests },
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
+    Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
 ];
+
+/// All crates but the benchmark, which compiles other Raft libraries.
+const LINTED: [&str; 3] = ["--workspace", "--exclude", "quorumscope-bench"];
 
 /// Runs the named steps, or all, and prints a table of what passed.
 pub fn run(names: &[String]) -> Result<ExitCode> {
@@ -39,15 +41,19 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
         bail!("there is no step `{unknown}`; the steps are {}", known.join(", "));
     }
     let chosen = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
-    let outcomes: Vec<_> = STEPS.iter().filter(chosen).map(perform).collect();
+    let start = Instant::now();
+    let (last, builds): (Vec<_>, Vec<_>) = STEPS.iter().filter(chosen).partition(|step| step.name == "tests");
+    let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
+    let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
+    let (others, shipped) = place::join(|| lane(others), || lane(shipped));
+    let outcomes = [others, shipped, lane(last)].concat();
 
     println!("\n{:<14} {:>8}  {:<7} shows that", "step", "seconds", "");
     for (step, seconds, passed) in &outcomes {
         let word = if *passed { "passed" } else { "FAILED" };
         println!("{:<14} {:>8.1}  {word:<7} {}", step.name, seconds.as_secs_f64(), step.shows);
     }
-    let total: Duration = outcomes.iter().map(|(_, time, _)| *time).sum();
-    println!("{:<14} {:>8.1}", "all", total.as_secs_f64());
+    println!("{:<14} {:>8.1}", "all", start.elapsed().as_secs_f64());
     let failed = outcomes.iter().filter(|(_, _, passed)| !passed).count();
     println!("{} passed, {failed} failed", outcomes.len() - failed);
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -70,7 +76,7 @@ fn format() -> Result<()> {
 }
 
 fn clippy() -> Result<()> {
-    place::run(&mut place::cargo(&["clippy", "--locked", "--all-targets", "--", "-D", "warnings"]))
+    place::run(place::cargo(&["clippy", "--locked", "--all-targets"]).args(LINTED).args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -81,12 +87,18 @@ fn clippy_wasm() -> Result<()> {
 }
 
 fn docs() -> Result<()> {
-    place::run(place::cargo(&["doc", "--locked", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings"))
+    place::run(place::cargo(&["doc", "--locked", "--no-deps"]).args(LINTED).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 fn page_in_budget() -> Result<()> {
     page::build(page::Build::Release)?;
-    size::check(&size::measure(&place::dist())?)
+    let sizes = size::measure(&place::dist())?;
+    size::print(&sizes);
+    size::check(&sizes)
+}
+
+fn build_tests() -> Result<()> {
+    place::run(&mut place::cargo(&["test", "--locked", "--no-run"]))
 }
 
 /// The tests that start processes and browsers find what they start in the
@@ -97,23 +109,35 @@ fn tests() -> Result<()> {
     if !place::dist().join("index.html").exists() {
         page::build(page::Build::Release)?;
     }
+    if !package::folder().join("package.json").exists() {
+        package::build()?;
+    }
     let binary = place::target().join("debug/quorumscope").with_extension(std::env::consts::EXE_EXTENSION);
     let mut command = place::cargo(&["test", "--locked", "--no-fail-fast"]);
-    place::run(command.env("QUORUMSCOPE_BIN", binary).env("QUORUMSCOPE_PAGE", place::dist()))
+    place::run(command.env("QUORUMSCOPE_BIN", binary).env("QUORUMSCOPE_PAGE", place::dist()))?;
+    // With this program's own features, so that its dependencies are built already.
+    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", "wasm-pack"]))
 }
 
 fn wasm_in_node() -> Result<()> {
-    wasm_pack("node", &["--node"])
+    wasm_pack("node", &["--node"], "node")
 }
 
 fn wasm_in_browser() -> Result<()> {
-    wasm_pack("chromedriver", &["--headless", "--chrome"])
+    wasm_pack("chromedriver", &["--headless", "--chrome"], "browser")
 }
 
-fn wasm_pack(needed: &str, place_to_run: &[&str]) -> Result<()> {
+fn wasm_pack(needed: &str, place_to_run: &[&str], test: &str) -> Result<()> {
     if !tools::has(needed) {
         bail!("`{needed}` is not in PATH; ./test says how to install it");
     }
     let mut command: Command = tools::command("wasm-pack")?;
-    place::run(command.args(["test", "--mode", "no-install"]).args(place_to_run).args(["wasm", "--locked"]))
+    place::run(command.args(["test", "--mode", "no-install"]).args(place_to_run).args([
+        "wasm",
+        "--locked",
+        "--profile",
+        "dev",
+        "--test",
+        test,
+    ]))
 }

@@ -5,9 +5,8 @@
 //! Its version is the workspace's. Left out: publishing. Read next:
 //! `events.rs`, which measures what is packed here.
 
-use crate::{place, size, tools};
+use crate::{place, tools};
 use anyhow::{Context as _, Result, bail};
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,7 +27,7 @@ pub fn sources() -> PathBuf {
     place::root().join("package")
 }
 
-/// Builds the package and prints its size.
+/// Builds the package.
 pub fn build() -> Result<()> {
     let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
     let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
@@ -40,10 +39,7 @@ pub fn build() -> Result<()> {
         fs::remove_dir_all(&folder)?;
     }
     fs::create_dir_all(&folder)?;
-    let fixed = ["wasm-bindgen", "--target", "web", "--remove-name-section", "--out-name", "quorumscope", "--out-dir"];
-    let mut bind: Vec<OsString> = fixed.map(OsString::from).to_vec();
-    bind.extend([folder.clone().into(), module.into()]);
-    wasm_bindgen_cli::wasm_bindgen::run_cli_with_args(bind)?;
+    tools::bindgen(&module, "quorumscope").web(true)?.typescript(true).generate(&folder)?;
     // Measured: some percent faster than -Oz, and no larger once it is compressed.
     tools::optimize(&folder.join("quorumscope_bg.wasm"))?;
     for name in BY_HAND {
@@ -51,7 +47,6 @@ pub fn build() -> Result<()> {
     }
     describe(&folder)?;
     eprintln!("the package is in {}", folder.display());
-    size::print(&size::measure(&folder)?);
     Ok(())
 }
 

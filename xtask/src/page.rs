@@ -7,7 +7,7 @@
 //! target directory and moved into place at the end, so that an interrupted
 //! build leaves the old one. Read next: `size.rs` for the budget.
 
-use crate::{place, size};
+use crate::{place, tools};
 use anyhow::{Context as _, Result, bail};
 use std::ffi::OsString;
 use std::fs;
@@ -28,7 +28,7 @@ pub enum Build {
     Release,
 }
 
-/// Builds the page into `dist/` and prints its size.
+/// Builds the page into `dist/`.
 pub fn build(build: Build) -> Result<()> {
     let profile = match build {
         Build::Dev => "dev",
@@ -46,7 +46,13 @@ pub fn build(build: Build) -> Result<()> {
     }
     fs::create_dir_all(&staging)?;
     for (module, name) in [("quorumscope-web", "quorumscope_web"), (TRACES, TRACES)] {
-        bind(&modules.join(module).with_extension("wasm"), name, &staging, build)?;
+        let (module, dev) = (modules.join(module).with_extension("wasm"), build == Build::Dev);
+        tools::bindgen(&module, name)
+            .web(true)?
+            .debug(dev)
+            .demangle(dev)
+            .remove_name_section(!dev)
+            .generate(&staging)?;
     }
     let web = place::root().join("web");
     copy(&web.join("static"), &staging)?;
@@ -54,20 +60,7 @@ pub fn build(build: Build) -> Result<()> {
     fs::copy(&index, staging.join("index.html")).with_context(|| format!("cannot read {}", index.display()))?;
     put_in_place(&staging)?;
     eprintln!("the page is in {}", place::dist().display());
-    size::print(&size::measure(&place::dist())?);
     Ok(())
-}
-
-fn bind(module: &Path, name: &str, folder: &Path, build: Build) -> Result<()> {
-    let fixed = ["wasm-bindgen", "--target", "web", "--no-typescript", "--out-name", name, "--out-dir"];
-    let mut arguments: Vec<OsString> = fixed.map(OsString::from).to_vec();
-    arguments.push(folder.into());
-    arguments.push(match build {
-        Build::Dev => "--debug".into(),
-        Build::Release => "--remove-name-section".into(),
-    });
-    arguments.push(module.into());
-    wasm_bindgen_cli::wasm_bindgen::run_cli_with_args(arguments)
 }
 
 fn copy(from: &Path, to: &Path) -> Result<()> {
@@ -107,8 +100,11 @@ pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
         eprintln!("error: {taken} is in use: stop what listens there, or choose another with --listen 127.0.0.1:0");
         return Ok(ExitCode::from(3));
     }
-    build(Build::Release)?;
-    let fixed = ["run", "--locked", "--release", "-p", "quorumscope", "--", "serve", "--page"];
+    // The page's build ends with minutes on one core; the server is built beside it.
+    let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
+    let (page, server) = place::join(|| build(Build::Release), server);
+    page.and(server)?;
+    let fixed = ["run", "--locked", "-p", "quorumscope", "--", "serve", "--page"];
     let mut command = place::cargo(&fixed);
     command.arg(place::dist()).args(arguments);
     #[cfg(unix)]

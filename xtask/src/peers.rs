@@ -111,10 +111,7 @@ fn build_module() -> Result<PathBuf> {
     let module = place::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
     let folder = place::root().join("target/bench-peers");
     fs::create_dir_all(&folder)?;
-    let fixed = ["wasm-bindgen", "--target", "nodejs", "--no-typescript", "--out-name", "peers", "--out-dir"];
-    let mut bind: Vec<OsString> = fixed.map(OsString::from).to_vec();
-    bind.extend([folder.clone().into(), module.into()]);
-    wasm_bindgen_cli::wasm_bindgen::run_cli_with_args(bind)?;
+    tools::bindgen(&module, "peers").nodejs(true)?.generate(&folder)?;
     tools::optimize(&folder.join("peers_bg.wasm"))?;
     fs::rename(folder.join("peers.js"), folder.join("peers.cjs"))?;
     let script = folder.join("peers.mjs");

@@ -4,11 +4,11 @@
 //! as a server that cares would send it.
 
 use crate::page::TRACES;
+use crate::place;
 use anyhow::{Result, bail};
-use flate2::{Compression, write::GzEncoder};
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
+use std::process::Command;
 
 /// What opens the page, brotli: it must be there at once over a slow line. Of 850,000 bytes in all, 18,000 are script
 /// and style, and a quarter of the module is the four protocols. Lessons that go on, a board for a lecture hall, disks
@@ -17,6 +17,10 @@ pub const BUDGET_BYTES: u64 = 860_000;
 
 /// What reads and writes trace files, brotli: it is fetched with the first of them.
 const TRACES_BYTES: u64 = 230_000;
+
+/// Prints a file's three sizes. Node has both compressors, so the build does not compile them.
+const COMPRESS: &str = "const raw = fs.readFileSync(process.argv[1]);
+    JSON.stringify([raw, zlib.gzipSync(raw, { level: 9 }), zlib.brotliCompressSync(raw)].map(bytes => bytes.length))";
 
 /// One file's sizes in bytes.
 pub struct Sizes {
@@ -42,17 +46,9 @@ fn visit(folder: &Path, prefix: &str, found: &mut Vec<Sizes>) -> Result<()> {
             visit(&entry.path(), &format!("{name}/"), found)?;
             continue;
         }
-        let content = fs::read(entry.path())?;
-        let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
-        gzip.write_all(&content)?;
-        let mut brotli = brotli::CompressorWriter::new(Vec::new(), 1 << 16, 11, 22);
-        brotli.write_all(&content)?;
-        found.push(Sizes {
-            name,
-            raw: content.len() as u64,
-            gzip: gzip.finish()?.len() as u64,
-            brotli: brotli.into_inner().len() as u64,
-        });
+        let printed = place::output(Command::new("node").args(["--print", COMPRESS]).arg(entry.path()))?;
+        let [raw, gzip, brotli] = serde_json::from_slice(&printed)?;
+        found.push(Sizes { name, raw, gzip, brotli });
     }
     Ok(())
 }

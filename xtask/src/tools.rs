@@ -7,17 +7,21 @@
 //! without it: `-Oz` takes 6 % off the module and adds 1 % once it is compressed.
 
 use crate::place;
-use anyhow::{Context as _, Result};
-use clap::Parser as _;
+use anyhow::{Context as _, Result, ensure};
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
+use wasm_bindgen_cli_support::Bindgen;
 
 const NAMES: [&str; 3] = ["wasm-pack", "wasm-bindgen", "wasm-bindgen-test-runner"];
 
 /// Acts as one of the tools if this program was started under its name.
-pub fn answer_to_another_name() -> Option<ExitCode> {
+#[cfg(feature = "wasm-pack")]
+pub fn answer_to_another_name() -> Option<std::process::ExitCode> {
+    use clap::Parser as _;
+    use std::process::ExitCode;
+
     let name = PathBuf::from(env::args_os().next()?);
     let outcome = match name.file_stem()?.to_str()? {
         "wasm-pack" => wasm_pack::command::run_wasm_pack(wasm_pack::Cli::parse().cmd),
@@ -36,6 +40,7 @@ pub fn answer_to_another_name() -> Option<ExitCode> {
 
 /// A command of one of the tools, with the others in its PATH.
 pub fn command(name: &str) -> Result<Command> {
+    ensure!(cfg!(feature = "wasm-pack"), "this build has no {name}; run ./test");
     let folder = link()?;
     let mut path = vec![folder.clone()];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
@@ -58,6 +63,13 @@ fn link() -> Result<PathBuf> {
             .with_context(|| format!("cannot link {}", link.display()))?;
     }
     Ok(folder)
+}
+
+/// Prepares wasm-bindgen to write `name.js` and `name_bg.wasm` for a module, without function names.
+pub fn bindgen(module: &Path, name: &str) -> Bindgen {
+    let mut bindgen = Bindgen::new();
+    bindgen.input_path(module).out_name(name).omit_default_module_path(false).remove_name_section(true).demangle(false);
+    bindgen
 }
 
 /// Makes a module faster, in place, by `wasm-opt`, if Node is there.

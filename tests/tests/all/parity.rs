@@ -1,12 +1,13 @@
 //! Is a run the same wherever and however it is run?
 //!
-//! The digests of heavy seeds stand in `golden/digests-<protocol>.txt`, which
-//! `wasm/tests/parity.rs` holds against the same runs in wasm. A change of
+//! The digests of heavy seeds stand in `golden/digests-<protocol>.txt`. Native
+//! runs and the shipped wasm package must both give them. A change of
 //! behaviour changes them: look at what it does, then write them anew with
 //! `BLESS=1 cargo test -p quorumscope-tests parity`.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::process::Command;
 
 use crate::heavy::{SWEEPS, Sweep};
 
@@ -46,6 +47,43 @@ fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
             "{} digests changed, first {:?}; if that is meant: BLESS=1 cargo test -p quorumscope-tests parity",
             changed.len(),
             changed.first(),
+        );
+    }
+}
+
+/// Prints digest and events of each scenario in a JSON file.
+const REPLAY: &str = r#"
+    import { readFileSync } from "node:fs";
+    import init, { Simulation } from "./node.js";
+    await init();
+    for (const scenario of JSON.parse(readFileSync(process.argv[1]))) {
+        const sim = new Simulation({ scenario, records: false });
+        sim.runUntil(3_600_000);
+        console.log(`${sim.digest()} ${sim.events()}`);
+        sim.free();
+    }
+"#;
+
+#[test]
+fn the_shipped_package_gives_the_golden_digests() {
+    let package = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../target/package");
+    assert!(package.is_dir(), "build the package first: cargo xtask package");
+    let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden-scenarios.json");
+    for sweep in &SWEEPS {
+        let scenarios: Vec<_> =
+            sweep.named().map(|(seed, signer)| sweep.run(seed, signer).scenario().to_toml()).collect();
+        std::fs::write(&file, serde_json::to_vec(&scenarios).unwrap()).unwrap();
+        let mut node = Command::new("node");
+        let output =
+            node.args(["--input-type=module", "--eval", REPLAY]).arg(&file).current_dir(&package).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let kept = std::fs::read_to_string(golden(sweep)).unwrap();
+        let kept: Vec<_> = kept.lines().skip(1).filter_map(|line| line.splitn(3, ' ').last()).collect();
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout).lines().collect::<Vec<_>>(),
+            kept,
+            "{}",
+            sweep.protocol.name()
         );
     }
 }

@@ -1,4 +1,7 @@
 //! Does the laboratory work in Node?
 #![cfg(target_arch = "wasm32")]
 
+mod keys;
+mod parity;
+#[path = "../shared/mod.rs"]
 mod shared;

@@ -1,7 +1,6 @@
 //! Are signatures and verdicts the same in wasm as natively?
 //!
 //! Runs in Node only: the browser's engine is the same, and one is enough.
-#![cfg(target_arch = "wasm32")]
 
 use quorumscope_core::crypto::{Claim, Domain, Family, Forged, Identity, Statement};
 use quorumscope_core::types::NodeId;
@@ -9,7 +8,7 @@ use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;
 
 /// Held against what is signed natively by the tests of `lab/src/keys.rs`.
-const SEEN_NATIVELY: &str = include_str!("../../tests/golden/signatures.txt");
+const SEEN_NATIVELY: &str = include_str!("../../../tests/golden/signatures.txt");
 
 const DOMAIN: Domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Hybrid };
 
