@@ -24,6 +24,10 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use failure::Failure;
 
+/// With glibc's allocator, an exploration spends an eighth of its time allocating.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// What to try first, and what scripts learn from a command's end.
 const AFTER_HELP: &str = "To begin with:
   quorumscope run tests/scenarios/leader-lost.toml

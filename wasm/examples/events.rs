@@ -10,6 +10,11 @@ use quorumscope_lab::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use serde_json::json;
 
+/// The allocator of the `quorumscope` program.
+#[cfg(not(target_family = "wasm"))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
