@@ -40,8 +40,6 @@ pub fn build() -> Result<()> {
     }
     fs::create_dir_all(&folder)?;
     tools::bindgen(&module, "quorumscope").web(true)?.typescript(true).generate(&folder)?;
-    // Measured: some percent faster than -Oz, and no larger once it is compressed.
-    tools::optimize(&folder.join("quorumscope_bg.wasm"))?;
     for name in BY_HAND {
         fs::copy(sources().join(name), folder.join(name)).with_context(|| format!("cannot copy package/{name}"))?;
     }

@@ -112,7 +112,6 @@ fn build_module() -> Result<PathBuf> {
     let folder = place::root().join("target/bench-peers");
     fs::create_dir_all(&folder)?;
     tools::bindgen(&module, "peers").nodejs(true)?.generate(&folder)?;
-    tools::optimize(&folder.join("peers_bg.wasm"))?;
     fs::rename(folder.join("peers.js"), folder.join("peers.cjs"))?;
     let script = folder.join("peers.mjs");
     fs::copy(place::root().join("bench/node/peers.mjs"), &script)?;

@@ -2,9 +2,7 @@
 //!
 //! From this very program: it links itself under their names into a folder of
 //! the target directory, and that folder comes first in the PATH of what it
-//! starts. Only `wasm-opt` comes from npm, pinned by `xtask/package-lock.json`;
-//! distributions' versions are too old for the compiler's output. The page goes
-//! without it: `-Oz` takes 6 % off the module and adds 1 % once it is compressed.
+//! starts. Left out: `wasm-opt` (docs/decisions/build-time.md).
 
 use crate::place;
 use anyhow::{Context as _, Result, ensure};
@@ -70,23 +68,6 @@ pub fn bindgen(module: &Path, name: &str) -> Bindgen {
     let mut bindgen = Bindgen::new();
     bindgen.input_path(module).out_name(name).omit_default_module_path(false).remove_name_section(true).demangle(false);
     bindgen
-}
-
-/// Makes a module faster, in place, by `wasm-opt`, if Node is there.
-pub fn optimize(module: &Path) -> Result<()> {
-    if !has("node") || !has("npm") {
-        eprintln!("note: no Node on this machine, so wasm-opt is left out; the module will be slightly slower");
-        return Ok(());
-    }
-    let folder = place::root().join("xtask");
-    let tool = folder.join("node_modules/binaryen/bin/wasm-opt");
-    if !tool.exists() {
-        place::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&folder))?;
-    }
-    let smaller = module.with_extension("opt");
-    place::run(Command::new("node").arg(&tool).arg("-O3").arg(module).arg("-o").arg(&smaller))?;
-    fs::rename(&smaller, module)?;
-    Ok(())
 }
 
 /// Whether a program of this name is in PATH.

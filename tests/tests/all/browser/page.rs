@@ -135,10 +135,16 @@ impl Page {
             "--disable-sync",
             &format!("--user-data-dir={}", profile.display()),
         ];
-        let capabilities = json!({
+        let mut capabilities = json!({
             "goog:chromeOptions": { "args": arguments },
             "goog:loggingPrefs": { "browser": "ALL" },
         });
+        // The same engine without a browser's own interface, which takes seconds to start.
+        let folders = std::env::var_os("PATH").unwrap_or_default();
+        let mut shells = std::env::split_paths(&folders).map(|folder| folder.join("chromium-headless-shell"));
+        if let Some(shell) = shells.find(|shell| shell.is_file()) {
+            capabilities["goog:chromeOptions"]["binary"] = json!(shell);
+        }
         let Value::Object(capabilities) = capabilities else { unreachable!("it is written as an object above") };
         let driver = Driver::shared();
         let client = ClientBuilder::new(HttpConnector::new())
