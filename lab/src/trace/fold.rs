@@ -239,11 +239,9 @@ impl NodeView {
             Body::ClockChanged { mono, rate_ppm } => {
                 self.clock = ClockView { at: record.at, mono: *mono, rate_ppm: *rate_ppm };
             }
-            Body::Sent { to, message, after } => {
-                if self.waiting.len() < MAX_NAMED {
-                    let waiting = WaitingMessage { to: *to, message: message.clone(), after: *after };
-                    self.waiting.insert(record.id, waiting);
-                }
+            Body::Sent { to, message, after } if self.waiting.len() < MAX_NAMED => {
+                let waiting = WaitingMessage { to: *to, message: message.clone(), after: *after };
+                self.waiting.insert(record.id, waiting);
             }
             Body::Lies { .. } => self.lies = true,
             Body::WriteBegan(write) => {

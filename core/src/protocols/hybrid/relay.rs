@@ -80,6 +80,9 @@ impl Tickets {
     }
 }
 
+/// Turn the messages and events of a part into the hybrid's.
+type Wrappers<M, E> = (fn(M) -> Message, fn(E) -> PartEvent);
+
 impl<R: Rules> Hybrid<R> {
     /// Passes on what a part asks for. `applies`: whether the state machine and the clients are its own.
     pub(super) fn relay<M, H, E>(
@@ -87,7 +90,7 @@ impl<R: Rules> Hybrid<R> {
         part: Part,
         mut inner: protocol::Effects<M, H, Note<E>>,
         applies: bool,
-        (wrap, wrap_event): (fn(M) -> Message, fn(E) -> PartEvent),
+        (wrap, wrap_event): Wrappers<M, E>,
         store: impl Fn(&mut HardState, H),
         out: &mut Effects,
     ) {

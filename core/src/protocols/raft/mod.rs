@@ -203,7 +203,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::Propose(proposals) => self.on_propose(now, proposals, out),
             Input::Written(ticket) => self.on_written(now, *ticket, out),
             Input::Applied { through, results } => self.on_applied(*through, std::mem::take(results), out),
-            Input::Reconfigure(change) => self.on_reconfigure(now, &change, out),
+            Input::Reconfigure(change) => self.on_reconfigure(now, change, out),
             Input::SnapshotTaken { index, digest, data } => {
                 self.on_snapshot_taken(now, *index, *digest, std::mem::take(data), out);
             }

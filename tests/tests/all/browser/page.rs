@@ -5,9 +5,7 @@
 //! pointer, so a click is tried again for a while.
 
 use std::fmt::Debug;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use fantoccini::actions::{InputSource as _, KeyAction, KeyActions, MOUSE_BUTTON_LEFT, MouseActions, PointerAction};
@@ -114,16 +112,12 @@ impl Seen {
 pub struct Page {
     pub look: Look,
     client: Client,
-    profile: PathBuf,
     _driver: Arc<Driver>,
 }
 
 impl Page {
-    /// Starts a browser that knows nothing of earlier ones.
+    /// Starts a browser that knows nothing of earlier ones: the driver gives it a fresh profile.
     pub async fn start(look: Look) -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let profile = target().join(format!("tmp/chromium-{}-{number}", std::process::id()));
         let arguments = [
             "--headless",
             "--no-sandbox",
@@ -133,15 +127,16 @@ impl Page {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
-            &format!("--user-data-dir={}", profile.display()),
         ];
         let mut capabilities = json!({
             "goog:chromeOptions": { "args": arguments },
             "goog:loggingPrefs": { "browser": "ALL" },
         });
-        // The same engine without a browser's own interface, which takes seconds to start.
+        // The same engine without a browser's own interface, which takes seconds to start. Debian's command of
+        // that name is a script: the driver would end the script and leave the browser running.
         let folders = std::env::var_os("PATH").unwrap_or_default();
-        let mut shells = std::env::split_paths(&folders).map(|folder| folder.join("chromium-headless-shell"));
+        let mut shells =
+            std::env::split_paths(&folders).map(|folder| folder.join("../lib/chromium/chromium-headless-shell"));
         if let Some(shell) = shells.find(|shell| shell.is_file()) {
             capabilities["goog:chromeOptions"]["binary"] = json!(shell);
         }
@@ -152,7 +147,7 @@ impl Page {
             .connect(&driver.url)
             .await
             .expect("chromedriver starts a Chromium");
-        Self { look, client, profile, _driver: driver }
+        Self { look, client, _driver: driver }
     }
 
     /// Gives the window its size and the system its wishes.
@@ -181,8 +176,6 @@ impl Page {
     pub async fn close(self) {
         // What cannot be closed ends with the driver.
         let _ = self.client.close().await;
-        // A leftover profile lies among build output and is of no use to anybody.
-        let _ = std::fs::remove_dir_all(&self.profile);
     }
 
     /// Opens an address as a new visit.
