@@ -91,11 +91,11 @@ fn a_sweep_that_keeps_going_counts_by_property_and_names_the_first_seed_of_each(
     assert!(report["broken"].as_array().is_some_and(|list| list.len() >= 2), "{report}");
 }
 
-/// What the README shows: two honest nodes hold different requests at one place.
+/// What the manual shows: two honest nodes hold different requests at one place.
 #[test]
-fn the_readmes_example_of_too_many_liars_shows_what_anybody_can_see() {
-    let readme = include_str!("../../../README.md");
-    let line = readme.lines().find(|line| line.contains("--liars 2")).expect("the example");
+fn the_manuals_example_of_too_many_liars_shows_what_anybody_can_see() {
+    let manual = include_str!("../../../docs/command-line.md");
+    let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");
     let (_, arguments) = line.split_once(" -- ").expect("its arguments");
     let output = quorumscope(&[&arguments.split(' ').collect::<Vec<_>>()[..], &["--json"]].concat());
     assert_eq!(output.status.code(), Some(1));
