@@ -11,8 +11,9 @@ use crate::types::{LogIndex, NodeId, Term};
 /// The answer to [`Input::Reconfigure`](super::Input::Reconfigure) and
 /// [`Input::TransferLeadership`](super::Input::TransferLeadership).
 ///
-/// The step that takes the request says whether it is accepted. What was accepted is answered once more when it is over;
-/// a node that crashes before that gives no second answer, and the current configuration tells what has happened.
+/// The step that takes the request says whether it is accepted; a Paxos leader with a full window says it once an
+/// instance opens. What was accepted is answered once more when it is over; a node that crashes
+/// before that gives no second answer, and the current configuration tells what has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OperatorAnswer {
     /// The change is in the leader's log and acts from there on. It is not committed yet.

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use quorumscope_lab::explore::explore;
-use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::scenario::{Run, Scenario};
 
 #[test]
 fn no_run_that_an_exploration_found_once_fails_again() {
@@ -19,6 +19,10 @@ fn no_run_that_an_exploration_found_once_fails_again() {
         let scenario = Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let outcome = explore(&scenario).expect("it can run");
         assert!(!outcome.failed() && !outcome.undecided, "{}: {:?}", path.display(), outcome.violations);
+        let mut run = Run::new(&scenario).expect("it can run");
+        run.set_recording(false);
+        run.run_to_end();
+        assert!(run.succeeded(), "{}: {:?}", path.display(), run.expectations());
         count += 1;
     }
     assert!(count > 0, "the folder has lost its files");

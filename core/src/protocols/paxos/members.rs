@@ -23,7 +23,8 @@ impl Members {
 
     /// Takes a chosen entry. Returns the configuration that it adds.
     pub(super) fn learn(&mut self, entry: &Entry, window: u32) -> Option<&(LogIndex, Membership)> {
-        if entry.kind != EntryKind::Configuration {
+        // A change inside the window of another one was computed without it, and would undo it.
+        if entry.kind != EntryKind::Configuration || entry.index < self.newest_from() {
             return None;
         }
         self.0.push((LogIndex(entry.index.0 + u64::from(window)), Membership::decode(&entry.payload)?));
@@ -66,6 +67,11 @@ pub(super) fn is_quorum(members: &Membership, has: &dyn Fn(NodeId) -> bool) -> b
     Majority::of(members, false).is_quorum(has)
 }
 
+pub(super) fn refuse_change(refusal: ChangeRefusal, out: &mut Effects) {
+    out.note(|| Event::Change(Change::Refused(refusal)));
+    out.answer_operator(OperatorAnswer::ChangeRefused(refusal));
+}
+
 impl<R: Rules> Paxos<R> {
     /// The members of the first instance whose value it does not know.
     #[must_use]
@@ -82,6 +88,16 @@ impl<R: Rules> Paxos<R> {
     }
 
     pub(super) fn on_reconfigure(&mut self, change: &MembershipChange, out: &mut Effects) {
+        // Queued commands would take each instance that opens, so the change waits in front of them.
+        if self.leads()
+            && self.open_instance().is_none()
+            && let Some(proposer) = &mut self.proposer
+            && !proposer.queue.is_empty()
+            && proposer.queued_change.is_none()
+        {
+            proposer.queued_change = Some(change.clone());
+            return;
+        }
         match self.check_change(change) {
             Ok((index, members)) => {
                 self.propose(self.own_value(index, EntryKind::Configuration, members.encode()), Origin::Free, out);
@@ -91,10 +107,7 @@ impl<R: Rules> Paxos<R> {
                 out.note(|| Event::Change(Change::Proposed(index)));
                 out.answer_operator(OperatorAnswer::ChangeAccepted { index, term: self.hard.promised.round });
             }
-            Err(refusal) => {
-                out.note(|| Event::Change(Change::Refused(refusal)));
-                out.answer_operator(OperatorAnswer::ChangeRefused(refusal));
-            }
+            Err(refusal) => refuse_change(refusal, out),
         }
     }
 

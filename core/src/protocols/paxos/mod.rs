@@ -187,6 +187,21 @@ impl<R: Rules> Protocol for Paxos<R> {
 }
 
 impl<R: Rules> Paxos<R> {
+    /// Checks the settings, then starts `node` by [`Protocol::recover`].
+    ///
+    /// # Errors
+    /// The first setting that cannot work.
+    pub fn recover(
+        config: &Config<R>,
+        node: NodeId,
+        image: &DiskImage<HardState>,
+        seed: u64,
+        now: Now,
+    ) -> Result<Self, ConfigError> {
+        config.settings.validate()?;
+        Ok(Protocol::recover(config, node, image, seed, now))
+    }
+
     /// What it does. A proposer in phase 1 is a candidate.
     #[must_use]
     pub fn role(&self) -> Role {

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::leader::{Check, Read};
-use super::members::is_quorum;
+use super::members::{is_quorum, refuse_change};
 use super::{Ballot, Body, Change, Effects, Event, Origin, Paxos, StepDown, Vote};
 use crate::entry::{Entry, EntryKind, Proposal};
 use crate::few;
-use crate::protocol::{ChangeFate, OperatorAnswer, Outcome, TimerKind};
+use crate::membership::MembershipChange;
+use crate::protocol::{ChangeFate, ChangeRefusal, OperatorAnswer, Outcome, TimerKind};
 use crate::rules::{Rule, Rules};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
@@ -27,6 +28,8 @@ pub(super) struct Proposer {
     pub slots: Vec<Slot>,
     /// Commands that wait for an instance.
     pub queue: Vec<Proposal>,
+    /// A change of members that waits for an instance.
+    pub queued_change: Option<MembershipChange>,
     pub reads: Vec<Read>,
     /// The number of the last heartbeat.
     pub beat: u64,
@@ -92,7 +95,10 @@ impl<R: Rules> Paxos<R> {
             self.become_follower(StepDown::Removed, out);
             self.poll(out);
         } else if self.persist.promise().is_some() {
-            self.become_follower(StepDown::DiskHangs, out);
+            // A single voter has no one to give way to.
+            if self.membership().voters.len() > 1 {
+                self.become_follower(StepDown::DiskHangs, out);
+            }
         } else {
             self.become_candidate(out);
         }
@@ -143,9 +149,13 @@ impl<R: Rules> Paxos<R> {
             out.note(|| Event::BecameLeader(proposer.ballot, proposer.promisers()));
             self.become_leader(out);
         }
-        while let Some(instance) = self.open_instance()
-            && let Some((value, origin)) = self.pick_value(instance)
-        {
+        while let Some(instance) = self.open_instance() {
+            let free = self.proposer.as_mut().filter(|proposer| instance > proposer.reported);
+            if let Some(change) = free.and_then(|proposer| proposer.queued_change.take()) {
+                self.on_reconfigure(&change, out);
+                continue;
+            }
+            let Some((value, origin)) = self.pick_value(instance) else { break };
             self.propose(value, origin, out);
         }
         self.serve_reads(out);
@@ -255,6 +265,9 @@ impl<R: Rules> Paxos<R> {
     /// Answers all who wait for a ballot that ends. A later ballot may still choose a value that was proposed.
     fn refuse_waiting(&self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
+        if proposer.queued_change.is_some() {
+            refuse_change(ChangeRefusal::NotLeader { leader: None }, out);
+        }
         for slot in proposer.slots.iter().filter(|slot| slot.value.kind == EntryKind::Command) {
             out.answer(slot.value.client, slot.value.number, Outcome::Unknown);
         }

@@ -39,7 +39,7 @@ impl Cluster {
         let now = Now::default();
         let start = |id: &u32| {
             let disk = DiskImage::formatted(1, NodeId(*id), Membership::of(config.voters.clone()));
-            (Paxos::recover(&config, NodeId(*id), &disk, 1, now), disk)
+            (Paxos::recover(&config, NodeId(*id), &disk, 1, now).unwrap(), disk)
         };
         let nodes = ALL.iter().map(start).collect();
         let mut cluster =
@@ -108,7 +108,7 @@ impl Cluster {
     fn restart(&mut self, id: u32) -> &mut Self {
         let (node, disk) = &mut self.nodes[id as usize - 1];
         disk.incarnation.0 += 1;
-        *node = Paxos::recover(&self.config, NodeId(id), disk, 2, self.now);
+        *node = Paxos::recover(&self.config, NodeId(id), disk, 2, self.now).unwrap();
         self
     }
 

@@ -59,6 +59,7 @@ impl PaxosChecks {
             && position == self.chosen.len()
         {
             if value.kind == EntryKind::Configuration
+                && self.voters.last().is_some_and(|(from, _)| *from <= value.index.0)
                 && let Some(members) = Membership::decode(&value.payload)
             {
                 self.voters.push((value.index.0 + self.window, members.voters));
