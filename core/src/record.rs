@@ -297,6 +297,49 @@ pub enum Body {
     },
 }
 
+impl Body {
+    /// Whether a record begins an event of its own; others follow from the one before.
+    #[must_use]
+    pub fn begins_an_event(&self) -> bool {
+        match self {
+            Self::Began(_)
+            | Self::Started { .. }
+            | Self::Delivered { .. }
+            | Self::DeadlineReached
+            | Self::Written { .. }
+            | Self::Proposed { .. }
+            | Self::NodeState(_)
+            | Self::Held { .. }
+            | Self::Asked { .. }
+            | Self::Told { .. }
+            | Self::Crashed { .. }
+            | Self::Paused
+            | Self::Resumed
+            | Self::ClockChanged { .. }
+            | Self::LinksCut { .. }
+            | Self::ConditionChanged { .. }
+            | Self::Lies { .. }
+            | Self::Gap { .. }
+            | Self::SnapshotTaken { .. }
+            | Self::SnapshotAsked
+            | Self::Ended => true,
+            Self::AppliedThrough { .. }
+            | Self::Heard { .. }
+            | Self::Sent { .. }
+            | Self::WriteBegan(_)
+            | Self::Answered { .. }
+            | Self::Noted(_)
+            | Self::Status(_)
+            | Self::Broke { .. }
+            | Self::Departed { .. }
+            | Self::Dropped { .. }
+            | Self::Decided { .. }
+            | Self::EarlyJudged { .. }
+            | Self::Violated { .. } => false,
+        }
+    }
+}
+
 /// What became of a request that was answered before a quorum had it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {

@@ -373,36 +373,7 @@ fn message_of(body: &Body) -> Option<RecordId> {
         | Body::Departed { message, .. }
         | Body::Dropped { message, .. }
         | Body::Held { message } => Some(*message),
-        Body::Began(_)
-        | Body::Started { .. }
-        | Body::ClockChanged { .. }
-        | Body::DeadlineReached
-        | Body::Written { .. }
-        | Body::Proposed { .. }
-        | Body::AppliedThrough { .. }
-        | Body::Sent { .. }
-        | Body::WriteBegan(_)
-        | Body::Answered { .. }
-        | Body::Noted(_)
-        | Body::Status(_)
-        | Body::Broke { .. }
-        | Body::NodeState(_)
-        | Body::Asked { .. }
-        | Body::Told { .. }
-        | Body::Heard { .. }
-        | Body::Crashed { .. }
-        | Body::Paused
-        | Body::Resumed
-        | Body::LinksCut { .. }
-        | Body::ConditionChanged { .. }
-        | Body::Lies { .. }
-        | Body::Decided { .. }
-        | Body::Violated { .. }
-        | Body::Gap { .. }
-        | Body::SnapshotTaken { .. }
-        | Body::SnapshotAsked
-        | Body::EarlyJudged { .. }
-        | Body::Ended => None,
+        _ => None,
     }
 }
 

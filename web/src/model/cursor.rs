@@ -255,7 +255,7 @@ impl Cursor {
     /// before what the step has made of it.
     #[must_use]
     pub fn after_event(&self, mut position: u64) -> u64 {
-        while self.timeline.record(position).is_some_and(|record| !begins_an_event(&record.body)) {
+        while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
             position += 1;
         }
         position
@@ -264,7 +264,7 @@ impl Cursor {
     /// Goes one event back; false at the beginning.
     pub fn step_back(&mut self, linger: Micros) -> bool {
         let Some(mut position) = self.position.checked_sub(1) else { return false };
-        while position > 0 && self.timeline.record(position).is_some_and(|record| !begins_an_event(&record.body)) {
+        while position > 0 && self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
             position -= 1;
         }
         if position == 0 {
@@ -350,44 +350,4 @@ pub fn instant(time: Micros) -> Time {
 /// The entries that a node writes with a record.
 fn appended(record: &Record) -> &[Arc<Entry>] {
     if let Body::WriteBegan(write) = &record.body { &write.append } else { &[] }
-}
-
-/// Whether a record begins an event of its own; others follow from the one before.
-fn begins_an_event(body: &Body) -> bool {
-    match body {
-        Body::Began(_)
-        | Body::Started { .. }
-        | Body::Delivered { .. }
-        | Body::DeadlineReached
-        | Body::Written { .. }
-        | Body::Proposed { .. }
-        | Body::NodeState(_)
-        | Body::Held { .. }
-        | Body::Asked { .. }
-        | Body::Told { .. }
-        | Body::Crashed { .. }
-        | Body::Paused
-        | Body::Resumed
-        | Body::ClockChanged { .. }
-        | Body::LinksCut { .. }
-        | Body::ConditionChanged { .. }
-        | Body::Lies { .. }
-        | Body::Gap { .. }
-        | Body::SnapshotTaken { .. }
-        | Body::SnapshotAsked
-        | Body::Ended => true,
-        Body::AppliedThrough { .. }
-        | Body::Heard { .. }
-        | Body::Sent { .. }
-        | Body::WriteBegan(_)
-        | Body::Answered { .. }
-        | Body::Noted(_)
-        | Body::Status(_)
-        | Body::Broke { .. }
-        | Body::Departed { .. }
-        | Body::Dropped { .. }
-        | Body::Decided { .. }
-        | Body::EarlyJudged { .. }
-        | Body::Violated { .. } => false,
-    }
 }
