@@ -18,6 +18,11 @@ mod shared;
 mod source;
 mod words;
 
+/// Faster and smaller than the default allocator.
+#[cfg(target_family = "wasm")]
+#[global_allocator]
+static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
+
 fn main() {
     if !source::worker::serve() {
         yew::Renderer::<app::App>::new().render();

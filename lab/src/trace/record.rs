@@ -2,8 +2,7 @@
 //!
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
-use std::collections::BTreeSet;
-
+use quorumscope_core::few;
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Ticket};
@@ -352,9 +351,9 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
         (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
         _ => None,
     };
-    let cut: BTreeSet<(NodeId, NodeId)> = cut.iter().filter_map(between).collect();
+    let cut = few::set(cut.iter().filter_map(between));
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
-    for node in cut.iter().map(|(from, _)| *from).collect::<BTreeSet<_>>() {
+    for node in few::distinct(cut.iter().map(|(from, _)| *from)) {
         let hears = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
         match sides.iter_mut().find(|side| side.iter().all(hears)) {
             Some(side) => side.push(node),
@@ -363,7 +362,7 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     }
     let all: usize = sides.iter().map(Vec::len).sum();
     let apart: usize = sides.iter().map(|side| side.len() * (all - side.len())).sum();
-    sides.sort_by_key(Vec::len);
+    few::sort(&mut sides, |a, b| a.len() < b.len());
     (sides.len() > 1 && apart == cut.len()).then_some(sides)
 }
 

@@ -9,6 +9,11 @@ use quorumscope_core::record::Record;
 use quorumscope_lab::trace::file::{self, Header};
 use wasm_bindgen::prelude::*;
 
+/// Faster and smaller than the default allocator.
+#[cfg(target_family = "wasm")]
+#[global_allocator]
+static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
+
 fn main() {}
 
 /// The scenario and the records of a trace file, in postcard.

@@ -6,6 +6,12 @@
 use core::f64::consts::{FRAC_PI_2, TAU};
 use quorumscope_core::few;
 
+// The browser has these functions, so the page does not download them.
+#[cfg(target_family = "wasm")]
+pub use js_sys::Math::{atan2, cos, sin};
+#[cfg(not(target_family = "wasm"))]
+pub use libm::{atan2, cos, sin};
+
 /// A point on the stage, in pixels from its upper left corner.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
@@ -25,7 +31,7 @@ impl Point {
     /// The point `distance` pixels from this one at `angle` (0 to the right, growing clockwise).
     #[must_use]
     pub fn polar(self, angle: f64, distance: f64) -> Self {
-        Self::new(self.x + distance * angle.cos(), self.y + distance * angle.sin())
+        Self::new(self.x + distance * cos(angle), self.y + distance * sin(angle))
     }
 
     /// Distance between two points.
@@ -78,7 +84,7 @@ impl Lane {
     #[must_use]
     pub fn heading(&self, t: f64) -> f64 {
         let (a, b) = (self.from.towards(self.bend, t), self.bend.towards(self.to, t));
-        (b.y - a.y).atan2(b.x - a.x).to_degrees()
+        atan2(b.y - a.y, b.x - a.x).to_degrees()
     }
 
     /// The curve as an SVG path.

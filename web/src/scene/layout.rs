@@ -12,7 +12,7 @@ use quorumscope_core::few;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::geometry::{Lane, Point};
+use super::geometry::{Lane, Point, cos, sin};
 
 /// The stage's size in pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -106,7 +106,7 @@ impl Layout {
         let (top, bottom) = (head(size), MARGIN);
         let angle = |index: usize| -FRAC_PI_2 + TAU * index as f64 / nodes.len().max(1) as f64;
         // With an even number a node stands at the very bottom, with an odd one the lowest two stand higher.
-        let lowest = (0..nodes.len()).map(|index| angle(index).sin()).fold(0.0, f64::max);
+        let lowest = (0..nodes.len()).map(|index| sin(angle(index))).fold(0.0, f64::max);
         let highest = top + radius * 0.9;
         let reach_y = ((size.height - bottom - radius - foot(narrow) - highest) / (1.0 + lowest)).max(46.0);
         let center = Point::new(size.width / 2.0, highest + reach_y);
@@ -118,7 +118,7 @@ impl Layout {
                 return in_rows(index, nodes.len(), size, top.max(44.0), bottom + foot(narrow));
             }
             let angle = angle(index);
-            Point::new(center.x + reach_x * angle.cos(), center.y + reach_y * angle.sin())
+            Point::new(center.x + reach_x * cos(angle), center.y + reach_y * sin(angle))
         };
         let places: Vec<Point> = (0..nodes.len()).map(place).collect();
         // Timer and halo stand round the circle.

@@ -58,7 +58,7 @@ impl Ruler {
         /// Pixels between two labels at least.
         const ROOM: f64 = 74.0;
         let wanted = (self.to - self.from) * ROOM / (self.width - 2.0 * MARGIN).max(1.0);
-        let magnitude = 10f64.powf(wanted.max(1.0).log10().floor());
+        let magnitude = 10u64.pow((wanted as u64).max(1).ilog10()) as f64;
         let step = [1.0, 2.0, 5.0, 10.0]
             .into_iter()
             .map(|factor| factor * magnitude)

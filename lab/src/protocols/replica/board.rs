@@ -1,6 +1,7 @@
 //! How do replicas become grids of votes?
 
 use quorumscope_core::crypto::Hash256;
+use quorumscope_core::few;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Sequence, Term};
@@ -59,7 +60,7 @@ fn tell_batches_apart(grids: &mut [Grid]) {
         }
     }
     // The letters are those of the votes on their way.
-    known.iter_mut().for_each(|(_, hashes)| hashes.sort_unstable());
+    known.iter_mut().for_each(|(_, hashes)| few::sort(hashes, |a, b| a < b));
     for grid in grids {
         let term = grid.term;
         for group in &mut grid.groups {
