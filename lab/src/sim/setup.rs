@@ -158,7 +158,7 @@ pub enum SetupError {
     #[error("{0} is named twice")]
     Twice(String),
     /// Only a listed node can vote.
-    #[error("{0} is a voter and not one of the run's nodes: add it to the nodes")]
+    #[error("voters: {0} votes and is not one of the nodes: add it to \"nodes\"")]
     UnknownVoter(NodeId),
     /// The shortest is longer than the longest.
     #[error("{what} must be a range, shortest first, and is {low} to {high} microseconds")]

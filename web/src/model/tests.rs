@@ -171,9 +171,14 @@ fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
         for seed in 1..=40 {
             for crash in [None, Some(430_000.0), Some(1_000_000.0)] {
                 let toml = built.toml.replace("until = \"600s\"", &format!("until = \"{AFTER_ALL_STEPS}\""));
+                let mut scenario = Scenario { seed, ..Scenario::from_toml(&toml).expect("it is a scenario") };
+                // Ed25519 would take most of this test's time, so only the first seed uses it.
+                if seed > 1 && scenario.protocol.signs() {
+                    scenario.signer = quorumscope_lab::keys::Scheme::Cheap;
+                }
+                let until = scenario.until.0 as f64;
                 let mut page = Page::open();
-                let scenario = Document::from(toml.as_str()).reseeded(Some(seed)).expect("it is a scenario");
-                page.run(Action::Open { scenario, at: crash });
+                page.run(Action::Open { scenario: scenario.into(), at: crash });
                 let view = page.model.cursor.view.clone();
                 let leader = view.nodes.iter().find(|(_, node)| node.status.role == Role::Leader).map(|(id, _)| *id);
                 if let (Some(_), Some(leader)) = (crash, leader) {
@@ -185,7 +190,6 @@ fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
                 }
                 let bad = page.model.notice.as_ref().filter(|notice| notice.bad);
                 assert_eq!(bad, None, "{} with seed {seed}, a crash at {crash:?}", built.id);
-                let until = Scenario::from_toml(&toml).expect("it is a scenario").until.0 as f64;
                 assert!(page.model.cursor.known >= until, "{} with seed {seed}", built.id);
             }
         }

@@ -10,7 +10,7 @@ pub type Word = (&'static [&'static str], &'static str);
 pub const NUMBER: &str = "term";
 
 /// All words.
-pub const WORDS: [Word; 49] = [
+pub const WORDS: [Word; 51] = [
     (
         &["term", "terms"],
         "The time between two elections, counted 1, 2, 3. Each term has at most one leader. The number in a node is the term or view that it is in.",
@@ -24,7 +24,7 @@ pub const WORDS: [Word; 49] = [
     (&["candidate", "candidates"], "A node that has heard from no leader for too long and asks the others for votes."),
     (&["primary"], "The replica that gives requests their order in this view. PBFT's word for the leader."),
     (&["backup", "backups"], "A replica that checks what the primary says and votes on it."),
-    (&["replica", "replicas"], "A node of a Byzantine protocol. It holds a full copy of the state."),
+    (&["replica", "replicas"], "A node that holds a full copy of the state."),
     (
         &["quorum", "quorums"],
         "Enough nodes to decide. Any two quorums share a node, so they cannot decide two different things. In Raft it is a majority; where f nodes may lie, 2f+1 of 3f+1.",
@@ -123,4 +123,6 @@ pub const WORDS: [Word; 49] = [
         "Two signed statements that contradict each other prove a lie. The cluster decides on them as on any request.",
     ),
     (&["round", "rounds"], "One message to all nodes, and their replies."),
+    (&["ballot", "ballots"], "One attempt to lead in Paxos: a number and a node, such as 2.n1. A higher ballot wins."),
+    (&["acceptor", "acceptors"], "A voter in Paxos. It accepts a value unless it has promised a higher ballot."),
 ];

@@ -43,7 +43,7 @@ fn a_first_visit_is_asked_a_question_that_the_run_answers_and_the_next_one_goes_
         page.open(&server.page).await;
         on_page(page, 1).await;
 
-        page.read::<()>("localStorage.setItem('quorumscope.lessons', 'pbft-two-faced-primary=3')").await;
+        page.read::<()>("localStorage.setItem('quorumscope.lessons', 'paxos-single-decree=3')").await;
         page.open(&server.page).await;
         runs(page, "leader-lost").await;
     });
