@@ -13,7 +13,6 @@ use quorumscope_lab::view::Liveness;
 
 use super::playing::BEFORE_MS;
 use super::*;
-use crate::document::Document;
 use crate::scenarios;
 use crate::source::simulation::Engine;
 

@@ -11,8 +11,9 @@ use crate::scenario::sweep::{Covers, Explore, Kind, Limits, Pace};
 
 const COVERS: Covers = [
     &["elections", "leaders elected"],
-    &["index reads", "stale reads", "snapshots taken"],
+    &["index reads", "snapshots taken"],
     &[
+        "stale reads",
         "learners promoted",
         "leaders removed",
         "nodes replaced",
