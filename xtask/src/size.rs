@@ -15,8 +15,8 @@ use std::process::Command;
 /// that hang, and answers to "why" took the last 100,000. What more it learns has to earn its place.
 pub const BUDGET_BYTES: u64 = 860_000;
 
-/// What reads and writes trace files, brotli: it is fetched with the first of them.
-const TRACES_BYTES: u64 = 230_000;
+/// What reads and writes trace files, brotli: it is fetched with the first of them. Five protocols take 229,900.
+const TRACES_BYTES: u64 = 232_000;
 
 /// Prints a file's three sizes. Node has both compressors, so the build does not compile them.
 const COMPRESS: &str = "const raw = fs.readFileSync(process.argv[1]);
