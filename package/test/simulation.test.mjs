@@ -1,4 +1,4 @@
-// Does the package work as it is packed? Run by `cargo xtask test package`, from beside the packed files.
+// Does the package work as it is packed? Run by `./test package`, from beside the packed files.
 import assert from "node:assert/strict";
 import test from "node:test";
 import init, { Simulation } from "quorumscope";
