@@ -1,4 +1,4 @@
-//! `quorumscope exhaust`: every state of a small world, or a shortest counterexample.
+//! `quorumscope exhaust`: visits every state of a small cluster, or finds a shortest counterexample.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -14,10 +14,10 @@ use crate::failure::Failure;
 use crate::number::whole;
 use crate::report;
 
-/// So many states between two looks at the clock.
+/// The number of states between two checks of the time limit.
 const PIECE: u32 = 4_096;
 
-/// No bound of a world is wider; the laboratory says which are narrower.
+/// The maximum of any bound. The laboratory restricts some further.
 const MOST: u64 = 15;
 
 /// No search gets as far as this limit.
@@ -26,28 +26,28 @@ const MAX_LIMIT: u64 = 1_000_000_000;
 /// Explore every state of a small Raft cluster
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u8>(0..=MOST))]
     nodes: u8,
-    /// The highest term that an election may begin
+    /// Highest term that an election may start
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = whole::<u8>(0..=MOST))]
     terms: u8,
-    /// How many commands clients may send
+    /// Maximum number of client commands
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     commands: u8,
-    /// How many crashes may happen
+    /// Maximum number of crashes
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u8>(0..=MOST))]
     crashes: u8,
-    /// How many of the crashes lose the disk
+    /// Maximum number of crashes that lose the disk
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u8>(0..=MOST))]
     lost_stores: u8,
-    /// How many messages may be on their way on each link
+    /// Maximum number of messages in flight on each link
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     in_flight: u8,
-    /// How many writes of a node may wait for its disk; with 0 each is done before the node goes on, or lost in a crash
+    /// Maximum number of unfinished writes at a node; with 0, a node waits for each write
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u8>(0..=MOST))]
     pending: u8,
-    /// How many entries an append may carry
+    /// Maximum number of entries in one append
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = whole::<u8>(0..=MOST))]
     batch: u8,
     /// Switch a rule off; may be given several times
@@ -78,7 +78,7 @@ struct Report {
     pending: u8,
     batch: u8,
     rules_off: Vec<&'static str>,
-    /// Of them, those that play no part in these worlds.
+    /// The disabled rules that do not affect this search.
     outside: Vec<&'static str>,
     states: u64,
     transitions: u64,
@@ -182,8 +182,7 @@ fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> End {
     end
 }
 
-/// A line on standard error that tells how far the search is; where that is no terminal there is none. How many
-/// states there are is known only at the end.
+/// Shows progress on standard error, if that is a terminal.
 fn progress() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {pos} states, {per_sec}, {elapsed}, {msg}");
     ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))

@@ -1,4 +1,4 @@
-//! How does a command end that cannot do what it was asked?
+//! Errors and their exit codes.
 
 use std::io;
 use std::path::Path;

@@ -1,9 +1,7 @@
 //! `quorumscope`: one binary for everything that runs natively.
 //!
-//! Exit codes: 0, done, and all that was expected held; 1, an expectation or an
-//! invariant failed, or an exploration found a violation; 2, bad input, with one
-//! line that says what to do; 3, the environment; 4, *undecided*: nothing failed,
-//! and a check ended before it could tell.
+//! Exit codes: 0, success; 1, an expectation or a property failed; 2, bad input; 3, an error of the environment; 4,
+//! *undecided*: nothing failed, but a check ran out of its budget.
 
 mod exhaust;
 mod explore;
@@ -28,7 +26,7 @@ use failure::Failure;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What to try first, and what scripts learn from a command's end.
+/// Examples and exit codes for `--help`.
 const AFTER_HELP: &str = "To begin with:
   quorumscope run tests/scenarios/leader-lost.toml
   quorumscope explore --protocol raft
@@ -73,7 +71,7 @@ fn main() -> ExitCode {
     done.unwrap_or_else(|failure| failure.report())
 }
 
-/// Help and version are answers; anything else is one line and bad input.
+/// Prints help or the version, or else reports bad input in one line.
 fn refuse(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {

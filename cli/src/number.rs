@@ -1,4 +1,4 @@
-//! How are whole numbers read from the command line?
+//! Parsing of integer arguments.
 
 use std::ops::RangeInclusive;
 

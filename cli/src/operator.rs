@@ -1,10 +1,8 @@
-//! What did operators ask for, and what came of it?
+//! The report on operator requests.
 //!
-//! Changes of members and transfers of leadership, with what each node answered: accepted, refused, and what became of it
-//! later. In Raft the node that is asked answers. Where voters change by epochs the request is ordered, and whoever
-//! executes it finds that nothing comes of it: all honest replicas alike, so that they share one line. A node that starts
-//! with a new disk waits for an operator, and is told too. None of it is a failure of the run, and the scenario's author
-//! should know.
+//! It lists membership changes and leadership transfers with their outcomes. In Raft, the node that received the
+//! request answers. In the Byzantine protocols, all honest replicas reach the same result and share one line. The
+//! report also lists nodes that wait for an operator after losing their disk. None of these fails the run.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::NodeId;

@@ -1,4 +1,4 @@
-//! What do `run` and `explore` print, for people and as JSON?
+//! Output that `run` and `explore` share.
 //!
 //! The JSON shapes are contracts: fields are added, never renamed.
 

@@ -1,4 +1,4 @@
-//! `quorumscope run`: one scenario, carried out and judged.
+//! `quorumscope run`: runs one scenario and checks its expectations.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,19 +23,19 @@ use crate::failure::Failure;
 use crate::operator::{AnswerReport, answers};
 use crate::report::{self, ViolationReport};
 
-/// Most events of a run: its records fill some gigabytes then. Timers of a microsecond would go on to fill any memory.
+/// The maximum number of events in a run. Their records take several gigabytes.
 pub const MAX_EVENTS: u64 = 4_000_000;
 
-/// What is said of an expectation where a step that could not take place ended the run.
+/// The status of an expectation after a failed step ended the run.
 const NOT_JUDGED: &str = "not judged: the run ended before";
 
-/// Carry out one scenario and judge its expectations
+/// Run one scenario and check its expectations
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// The scenario
     #[arg(value_name = "SCENARIO.toml")]
     scenario: PathBuf,
-    /// Another seed than the scenario's
+    /// Override the scenario's seed
     #[arg(long, value_name = "N", value_parser = seed)]
     seed: Option<u64>,
     /// Print one JSON object
@@ -44,7 +44,7 @@ pub struct Arguments {
     /// Write all records to a trace file
     #[arg(long, value_name = "OUT")]
     trace: Option<PathBuf>,
-    /// Where the page is that the printed link opens
+    /// Base URL of the page for the printed link
     #[arg(long, value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
     page: String,
 }
@@ -70,9 +70,9 @@ struct Report {
     accepted: Vec<AnswerReport>,
     /// Those that a node refused, or that came to nothing.
     refused: Vec<AnswerReport>,
-    /// Why nothing can be decided at the end, where that is so.
+    /// Why the cluster cannot commit at the end, if it cannot.
     lacks: Option<String>,
-    /// Each change of voters by an epoch, and where more began to lie than may.
+    /// Epoch changes, and moments when the liars exceeded f.
     voters: Vec<VotersReport>,
     coverage: BTreeMap<&'static str, u64>,
     replay: String,
@@ -108,7 +108,7 @@ fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("a seed is a whole number from 0 and below 2^53")
 }
 
-/// Reads a scenario; of what is longer than any, only so much that its reader refuses it.
+/// Reads a scenario file, up to just beyond the size limit.
 fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_DOCUMENT_BYTES as u64 + 1).read_to_string(&mut text));
@@ -169,7 +169,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(report::exit_code(failed, undecided))
 }
 
-/// What changed for the voters of a protocol whose nodes may lie, and whether they bear its liars.
+/// Reports the voter changes of a Byzantine protocol, and whether the liars exceed f.
 fn voters_told(records: &[Record]) -> Vec<VotersReport> {
     let told = voters::changes(records).into_iter();
     told.map(|told| VotersReport { at_ms: report::millis(told.at), warning: told.too_many, text: told.text }).collect()
@@ -179,7 +179,7 @@ fn is_violation(fact: &Fact) -> bool {
     matches!(fact, Fact::Violation(_))
 }
 
-/// What the world found, with what clients saw where no order explains it; and whether that is undecided.
+/// Returns all violations, including linearizability, and whether that check is undecided.
 fn violations(run: &Run) -> (Vec<Violation>, bool) {
     let simulation = run.simulation();
     let mut violations = simulation.violations().to_vec();
@@ -272,8 +272,8 @@ fn for_people(report: &Report, scenario: &Scenario, file: &str, again: bool, see
     text
 }
 
-/// Writes under another name and renames, so that an interruption leaves no half file under the name asked for. A link
-/// or a device that has that name stays what it is, and is written to.
+/// Writes a temporary file and renames it, so an interruption leaves no partial trace. Writes directly to a symbolic
+/// link or a device.
 fn write_trace(out: &Path, run: &Run, records: &[Record]) -> Result<(), Failure> {
     let scenario = run.scenario();
     let header = Header {

@@ -1,9 +1,7 @@
 //! `quorumscope serve`: the page, the relay and native nodes in one process.
 //!
-//! The port is taken first, so that a port in use is said before anything
-//! starts; then the host starts the nodes, which meet through the relay like
-//! nodes of other machines would. The token of the printed address stands in its
-//! fragment, which no browser sends to anybody.
+//! The command binds the port first, so it reports a busy port before it starts any node. The nodes communicate through
+//! the relay. The printed address carries the token in its fragment, which browsers do not send.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -37,16 +35,16 @@ const BUILT_PAGE: &str = "dist";
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
 pub struct Serve {
-    /// Where to listen; port 0 takes any free one
+    /// Address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8080", value_parser = listen)]
     listen: SocketAddr,
-    /// How many native nodes to start
+    /// Number of native nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u32>(1..=16))]
     nodes: u32,
-    /// How many spare nodes to start beside them; add them to the cluster on the page
+    /// Number of spare nodes, which you can add to the cluster on the page
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u32>(0..=16))]
     spares: u32,
-    /// Timeouts and windows for which network: lan, wan or throughput
+    /// Network profile for timeouts and windows: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = crate::explore::settings)]
     profile: Profile,
     /// Folder of the built page [default: dist, where `cargo xtask page` builds it]

@@ -1,8 +1,7 @@
-//! Which records does `trace show` tell, and how much of each?
+//! `quorumscope trace show`: filters and prints records.
 //!
-//! Without options those that have a line in the page's list of events. Arrivals
-//! and reasons are told on request: most records have them, and they are long.
-//! If nothing matches, the command says what the trace holds.
+//! By default it prints the records that the page lists as events. Options add arrivals and reasons. If nothing
+//! matches, it summarizes the trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
@@ -23,23 +22,23 @@ use crate::report;
 pub struct Show {
     /// The trace
     pub file: PathBuf,
-    /// Only what happens at this node, and to messages from and to it; may be given several times
+    /// Show only this node's events and messages; may be given several times
     #[arg(long, value_name = "N1", value_parser = node)]
     node: Vec<NodeId>,
-    /// Only from this time on, as 1.5s or 300ms
+    /// Start at this time, such as 1.5s or 300ms
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
     from: Option<Time>,
-    /// Only up to this time
+    /// Stop at this time
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
     until: Option<Time>,
-    /// Only messages of this kind, as scenarios name them (heartbeat, request-vote), and their effects; may be
-    /// given several times
+    /// Show only messages of this kind (such as heartbeat or request-vote) and their effects; may be given several
+    /// times
     #[arg(long, value_name = "KIND", value_parser = kind)]
     kind: Vec<&'static str>,
-    /// Also tell when messages arrive
+    /// Also show message arrivals
     #[arg(long)]
     arrivals: bool,
-    /// Also tell why: the values that decided, the rule and the paper's section
+    /// Explain each event: the deciding values, the rule and the paper's section
     #[arg(long)]
     reasons: bool,
 }
@@ -84,7 +83,7 @@ impl Show {
         }
     }
 
-    /// Why there is nothing to tell of these records: what the trace holds in place of what was asked for.
+    /// Explains an empty result by listing what the trace contains.
     pub fn nothing(&self, records: &BTreeMap<RecordId, Record>) -> String {
         let times = || records.values().map(|record| record.at);
         let (Some(first), Some(last)) = (times().min(), times().max()) else {

@@ -1,4 +1,4 @@
-//! How is a range of seeds explored on all cores?
+//! Parallel exploration of a range of seeds.
 //!
 //! Threads take seeds in order. After a failure no later seed is begun, so the
 //! lowest failing seed of the range is found whatever the threads do.

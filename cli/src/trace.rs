@@ -26,9 +26,9 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Print what happened, one line each
+    /// Print one line for each event
     Show(Show),
-    /// Check that a trace is whole, and that its run replays with the same digest
+    /// Check that a trace is complete and replays with the same digest
     Verify {
         /// The trace
         file: PathBuf,
@@ -104,8 +104,8 @@ fn verify(path: &Path) -> Result<ExitCode, Failure> {
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Runs the scenario of a file again: whether the same happens, and what was compared. That is the digest, or every record
-/// where the file has none, as the page writes it, or where no seal says that its records are those of the digest.
+/// Replays the file's scenario. Returns whether the runs match, and what was compared: the digest, or every record if
+/// the file has no digest or is unsealed.
 fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) -> Result<(bool, String), Failure> {
     let refuse = |error| Failure::input(format!("{}:1: the scenario in it: {error}", path.display()));
     let scenario = Scenario::from_toml(scenario).map_err(refuse)?;

@@ -1,4 +1,4 @@
-//! What do clients and replicas sign for each other?
+//! Signed requests and replies.
 //!
 //! Byzantine protocols order only signed requests, and each replica signs its reply. Read `request`, then `reply`.
 

@@ -1,4 +1,4 @@
-//! Of what can a cluster convict a node?
+//! The offences for which a cluster can convict a node.
 //!
 //! The state machine records convictions, and the executor hands them to the protocol.
 //! [`evidence`](crate::replica::evidence) proves them.

@@ -1,11 +1,9 @@
-//! How is a run summed up so that two runs can be compared?
+//! Digests for comparing runs.
 //!
-//! A 64-bit chain over a canonical encoding, cheap natively and in wasm: one
-//! multiplication and a rotation a word, no 128-bit products. It tells runs
-//! apart; it is no protection against anybody. Types feed it through
-//! `derive(Hash)`; lengths and discriminants, which the standard library hands
-//! over in the machine's word size, are widened to 64 bits, so that 32- and
-//! 64-bit machines agree.
+//! A 64-bit chain over a canonical encoding, cheap natively and in wasm: one multiplication and a rotation a word, no
+//! 128-bit products. It is not a cryptographic hash. Types feed it through `derive(Hash)`; lengths and discriminants,
+//! which the standard library hands over in the machine's word size, are widened to 64 bits, so that 32- and 64-bit
+//! machines agree.
 
 use core::hash::Hasher;
 

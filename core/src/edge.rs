@@ -1,19 +1,15 @@
-//! How does a node hold a part of the state, and know that it is the whole part?
+//! Partial replication for edge nodes.
 //!
-//! An *edge* subscribes to ranges. It gets every entry of the log, so that its
-//! log matches the others' index by index, and the body only where a tag says
-//! that the entry touches its ranges. In the place of another body stands a
-//! digest of the whole entry, and what the client's session needs: sessions are
-//! the same everywhere, or a retry would be done at some nodes and not at others.
-//! Log time is told with every entry, so that values expire alike.
+//! An *edge* subscribes to key ranges. It receives every log entry, so its log matches the others index by index. It
+//! receives the payload only if a tag of the entry matches its ranges. Otherwise it receives a digest of the entry and
+//! the session data. All nodes need the same sessions, or only some would execute a retry. Every entry carries log
+//! time, so values expire at the same index everywhere.
 //!
-//! Tags are set by the leader's executor, the one place that knows both the
-//! machine and what becomes an entry ([`tagged`]); what a client says does not count.
-//! An entry without tags goes to everybody as it is, and an edge's machine decides
-//! by itself what of it concerns it, so a missing tag costs bytes and nothing else.
-//! A command over several ranges must apply to each alone.
+//! The leader's executor sets the tags ([`tagged`]) and ignores tags from clients. An entry without tags goes to every
+//! edge in full, and the edge's state machine filters it. A missing tag therefore costs only bandwidth. A command over
+//! several ranges must apply to each range independently.
 //!
-//! Who feeds edges is in `raft/edges`, what their machines do in `machine/session`.
+//! `raft/edges` replicates to edges. `machine/session` applies their entries.
 
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What does one position of a replicated log hold?
+//! Log entries.
 //!
 //! The envelope is the same for all protocols; the payload is bytes to them.
 //! Entries are shared by reference: a log, the messages that carry an entry and
@@ -21,10 +21,10 @@ pub enum EntryKind {
     Configuration,
     /// Appended by a new leader so that it can commit in its own term (Raft paper §8).
     NoOp,
-    /// Carries nothing but its log time: a leader lets time pass so that what is due expires.
+    /// Carries only a log time. A leader appends it to expire values.
     Tick,
-    /// A command whose body was left out on the way to an edge that does not hold its ranges: never in the log of
-    /// anybody who votes. Its payload is a [`LeftOut`].
+    /// A command without its payload, sent to an edge that does not hold its ranges. Voters never store one. Its
+    /// payload is a [`LeftOut`].
     Elided,
 }
 
@@ -103,7 +103,7 @@ impl Proposal {
     }
 }
 
-/// What replaces a body.
+/// The replacement for an elided payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeftOut {
     /// Digest of the whole entry.
@@ -115,7 +115,7 @@ pub struct LeftOut {
 }
 
 impl LeftOut {
-    /// What the payload of an entry of kind [`EntryKind::Elided`] says; `None` where it says nothing.
+    /// Decodes the payload of an [`EntryKind::Elided`] entry. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(payload: &[u8]) -> Option<Self> {
         postcard::from_bytes(payload).ok()

@@ -1,4 +1,4 @@
-//! What happened at a node of any protocol?
+//! The events of all protocols.
 //!
 //! Each protocol defines its own events. [`Event`] joins them for records. Read `codec` for its encoding.
 

@@ -1,9 +1,7 @@
-//! How are short lists put in order without much code?
+//! Sorting for short lists, with small code size.
 //!
-//! Sorting in the standard library, and collecting into a map or set, which
-//! sorts first, is made for long lists: each kind of element brings its own
-//! copy of several kilobytes, and a page downloads them all. Nodes, clients,
-//! terms and rules are few. What may be long is sorted as everywhere.
+//! The standard library's sort adds several kilobytes of wasm for each element type. So does collecting into a map or
+//! set. Use this module for nodes, clients, terms and rules, and the standard sort for lists that can be long.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,8 @@
-//! How does a node hold its log in memory?
+//! The in-memory log.
 //!
-//! Entries are shared by reference; append is O(1), truncation and compaction
-//! O(removed). The log goes on after its *base*, the last entry that a snapshot
-//! took the place of (Raft paper §7): its term is known, what stands before it
-//! is not. Without a snapshot the base is index 0, with term 0.
+//! Entries are shared by reference; append is O(1), truncation and compaction O(removed). The log starts after its
+//! *base*, the last entry that a snapshot replaced (Raft paper §7). It keeps only the index and term of the base.
+//! Without a snapshot the base is index 0, with term 0.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

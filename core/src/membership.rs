@@ -1,14 +1,11 @@
-//! Who belongs to the cluster, and who has a say?
+//! Cluster membership.
 //!
-//! A configuration names voters, learners and observers. While it is *joint*, the
-//! outgoing voters have a say as well, and every decision needs a quorum of both
-//! halves (Raft paper §6). Configurations travel in entries and in snapshots.
+//! A configuration names voters, learners and observers. While it is *joint*, the outgoing voters vote too, and every
+//! decision needs a quorum of both halves (Raft paper §6). Configurations travel in entries and in snapshots.
 //!
-//! Observers are a list of their own and no mark on learners: a learner is on its
-//! way to a vote and is fed like a voter, an observer is there to answer reads and
-//! never gets a vote, so that there may be many. Edges are observers with a
-//! subscription. Only who was removed and added anew changes from one list to the
-//! other, and an edge that is to hold other ranges likewise.
+//! A learner replicates like a voter and can be promoted. An observer serves reads and is never promoted. An edge is an
+//! observer with a subscription. To turn a learner into an observer or back, or to change a subscription, remove the
+//! node and add it again.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,10 @@
-//! How does a protocol meet the world?
+//! The interface between a protocol and its executor.
 //!
-//! A protocol is a deterministic state machine and plain data. One way in,
-//! [`Protocol::step`]; one way out, [`Effects`]. Time and randomness come in with
-//! the step and the configuration; nothing is read from outside.
+//! A protocol is a deterministic state machine. [`Protocol::step`] takes one input and fills [`Effects`]. The caller
+//! supplies the time and the random seed.
 //!
-//! **Promises are data.** A send that promises something durable names the
-//! write that makes it true (`after`), and the executor may not overtake it.
+//! A message that depends on durable state names the write that stores it (`after`). The executor must hold the message
+//! until that write completes.
 //!
 //! [`Protocol`] states the executor's contract.
 //!
@@ -49,12 +48,12 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// `core/examples/three_nodes.rs` has the smallest executor.
 ///
 /// # A node's store
-/// * A new node gets [`DiskImage::formatted`], also one that joins a running cluster: with the members that the cluster
-///   began with. It is none of them, so it waits until a leader sends it the log. [`DiskImage::empty`] stands for a store
-///   that was lost; a node that finds it may have forgotten a vote, and stays silent.
-/// * An *incarnation* is one life of a node, from a start to a crash or an end. [`DiskImage::incarnation`] counts them:
-///   raise it, and have that on the disk, before each call of [`recover`](Self::recover). Tickets carry it; with an old
-///   one a node would take the report of a write from before a crash for a report of its own.
+/// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits
+///   for a leader to send the log. [`DiskImage::empty`] means a lost store. Such a node may have forgotten a vote, so
+///   it stays silent.
+/// - An *incarnation* lasts from a start to the next crash or shutdown. Increment and sync [`DiskImage::incarnation`]
+///   before each call of [`recover`](Self::recover). Tickets carry it, so that a node can ignore write completions from
+///   before a crash.
 ///
 /// # What the executor promises
 /// 1. Writes complete in the order of their tickets and are reported by [`Input::Written`] after they are durable. One
@@ -81,9 +80,9 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///     members ([`epoch`](crate::replica::epoch)) have changed. Of one that fails, [`Input::Forged`] tells whose channel it
 ///     came on.
 pub trait Protocol: Clone {
-    /// What its nodes say to each other.
+    /// The messages between nodes.
     type Message: Clone + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
-    /// What it must not forget apart from the log.
+    /// The durable state apart from the log.
     type Hard: Hard + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
     /// What its nodes report about their decisions.
     type Event: Clone + Debug;
@@ -99,10 +98,10 @@ pub trait Protocol: Clone {
     /// [`Raft::recover`](crate::protocols::raft::Raft::recover) does both.
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<Self::Hard>, seed: u64, now: Now) -> Self;
 
-    /// Takes one input and writes down what follows from it.
+    /// Handles one input and appends the resulting effects.
     fn step(&mut self, now: Now, input: Input<Self::Message>, out: &mut EffectsOf<Self>);
 
-    /// When it wants to be woken, on its own monotonic clock. One deadline a node, no ticks.
+    /// The node's next deadline, on its own monotonic clock. There are no periodic ticks.
     fn next_deadline(&self) -> Option<Mono>;
 
     /// A user fires the node's timer early: its clock skips this much time before the next step. The time did
@@ -111,39 +110,38 @@ pub trait Protocol: Clone {
         let _ = time;
     }
 
-    /// What an observer may know of it now; a projection, without influence.
+    /// The node's current status, for observers.
     fn status(&self) -> Status<Self::Detail>;
 
-    /// The signatures that have to hold before a message of `from` is handed in, those inside of certificates
-    /// included. A protocol whose nodes believe each other has none.
+    /// Lists the signatures that the executor must verify before it delivers a message, including those inside
+    /// certificates. Crash-tolerant protocols list none.
     fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<Claim>) {
         let _ = (from, message, claims);
     }
 
-    /// The signatures that have to hold before a client's requests are handed in.
+    /// Lists the signatures that the executor must verify before it delivers a client's requests.
     fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
         let _ = (bundle, claims);
     }
 }
 
-/// What comes in.
+/// An input to [`Protocol::step`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Input<M> {
     /// A verified message of a peer.
     Receive {
         /// Who sent it.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: M,
     },
     /// The node's clock has reached the deadline.
     DeadlineReached,
     /// Commands of clients, in order.
     Propose(Vec<Proposal>),
-    /// Commands of clients under their signatures, which hold; for protocols that order no others.
+    /// Signed and verified client commands, for Byzantine protocols.
     Requests(Vec<Arc<Bundle>>),
-    /// A message of this peer came with a signature that does not hold; it is not handed in. Whether the peer has
-    /// forged it or was sent it is not known.
+    /// The executor dropped a message with an invalid signature. The peer may have forged it or only forwarded it.
     Forged {
         /// Whose channel it came on.
         from: NodeId,
@@ -157,8 +155,8 @@ pub enum Input<M> {
         /// Results of the applied commands of clients, in log order.
         results: Vec<Applied>,
     },
-    /// An operator asks for other members. Raft answers by [`Effect::AnswerOperator`]; where nodes may lie it does nothing,
-    /// and voters change by requests that are ordered ([`epoch`](crate::replica::epoch)).
+    /// An operator requests a membership change. Raft answers with [`Effect::AnswerOperator`]. Byzantine protocols
+    /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
     Reconfigure(Box<MembershipChange>),
     /// The snapshot that [`Effect::Snapshot`] asked for is made.
     SnapshotTaken {
@@ -182,11 +180,11 @@ pub enum Input<M> {
     },
     /// An operator asks for a snapshot now.
     TakeSnapshot,
-    /// The state machine's next expiry is another one now: nothing in it expires before this log time.
+    /// The state machine's next expiry changed to this log time.
     ExpiryAt(Option<Wall>),
-    /// All whom the state machine's sessions record as convicted of lies: handed in where that has become more.
+    /// All convictions that the state machine records. The executor reports them when the list grows.
     Convicted(Vec<Conviction>),
-    /// Reads of clients beside the log, in order.
+    /// Client reads that bypass the log, in order.
     Read(Vec<ReadRequest>),
     /// Hand leadership over to this node. Raft answers by [`Effect::AnswerOperator`]; elsewhere leaders take turns, and it
     /// does nothing.
@@ -197,7 +195,7 @@ pub enum Input<M> {
 }
 
 impl<M> Input<M> {
-    /// The same input to a protocol with other messages; `None` where `own` makes none of this one's message.
+    /// Converts the message type. Returns `None` if `own` does.
     pub fn with_message<N>(self, own: impl FnOnce(M) -> Option<N>) -> Option<Input<N>> {
         Some(match self {
             Self::Receive { from, message } => Input::Receive { from, message: own(message)? },
@@ -219,14 +217,14 @@ impl<M> Input<M> {
     }
 }
 
-/// A client's question that changes nothing, so that it needs no place in the log.
+/// A read-only query that needs no log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReadRequest {
     /// Who asks.
     pub client: ClientId,
     /// The client's number for it.
     pub number: RequestNumber,
-    /// What the answer must rest on.
+    /// The required consistency.
     pub how: ReadHow,
     /// For the state machine.
     #[serde(with = "crate::readable")]
@@ -241,15 +239,15 @@ impl ReadRequest {
     }
 }
 
-/// What a read beside the log rests on (thesis §6.4).
+/// The consistency of a read that bypasses the log (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ReadHow {
     /// A round of messages proves that the leader still leads. Linearizable.
     Index,
-    /// The leader's lease proves it, as long as clocks keep their bound. Linearizable; a round where the lease
-    /// has run out.
+    /// The leader relies on its lease, or on a round if the lease has expired. Linearizable while clock drift stays
+    /// within its bound.
     Lease,
-    /// Nothing: what this node has applied, however old that is.
+    /// The node answers from its applied state, which may be out of date.
     Stale,
 }
 
@@ -267,7 +265,7 @@ pub struct Applied {
     pub result: Bytes,
 }
 
-/// What a client is told.
+/// The answer to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Outcome {
     /// Committed and applied; the state machine's answer.
@@ -280,52 +278,52 @@ pub enum Outcome {
     },
     /// Refused before anything was appended: it has not happened and will not.
     NotLeader {
-        /// Who may know better.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// Refused before anything was appended: too much is waiting already.
     Overloaded,
     /// Appended, then the node lost its leadership: it may still happen.
     Unknown,
-    /// Read beside the log.
+    /// The result of a read that bypassed the log.
     Read {
         /// The state machine had applied everything up to this index.
         index: LogIndex,
-        /// What the answer rests on; `Stale` says that newer values may exist.
+        /// The consistency of the answer. With `Stale`, newer values may exist.
         how: ReadHow,
         /// What the state machine answered.
         #[serde(with = "crate::readable")]
         result: Bytes,
     },
-    /// Refused before anything was appended, for good: the payload is longer than any entry may be.
+    /// The payload exceeds the entry size limit. Nothing was appended, and a retry cannot succeed.
     TooLarge {
         /// The payload's length in bytes.
         bytes: u64,
-        /// What an entry may have.
+        /// The limit in bytes.
         limit: u32,
     },
-    /// A relaxed command is durable at its leader, and at nobody else for certain: not yet safe, and without a
-    /// result. It may still be lost with its leader. [`Outcome::Applied`] follows where it is not.
+    /// The leader has stored a relaxed command. The command has no result yet and may be lost with the leader.
+    /// [`Outcome::Applied`] follows if it commits.
     Accepted {
         /// Its index in that leader's log.
         index: LogIndex,
         /// The leader's term: the entry is lost where another term is committed at that index.
         term: Term,
     },
-    /// Executed by this replica, which answers for itself alone: the client believes f+1 that agree.
+    /// One replica's signed reply. The client waits for f+1 matching replies.
     Replied(Box<Reply>),
 }
 
-/// What goes out, in order.
+/// An action for the executor. Execute effects in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect<M, H, E> {
     /// Send a message to a peer, not before `after` is durable.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The message.
         message: M,
-        /// The write that makes the message true.
+        /// The write that must be durable first.
         after: Option<Ticket>,
     },
     /// Write to the store; report by [`Input::Written`].
@@ -342,7 +340,7 @@ pub enum Effect<M, H, E> {
         /// The last entry applied to that state.
         index: LogIndex,
     },
-    /// Put the durable snapshot in the place of the state; report by [`Input::Applied`], without results.
+    /// Replace the state with the durable snapshot; report by [`Input::Applied`], without results.
     Restore {
         /// The snapshot's index.
         index: LogIndex,
@@ -351,32 +349,32 @@ pub enum Effect<M, H, E> {
     Project {
         /// The last entry applied to that state.
         index: LogIndex,
-        /// For whom.
+        /// The edge and its subscription.
         edge: Arc<Edge>,
     },
     /// Answer a client.
     Answer {
-        /// Whom.
+        /// The client.
         client: ClientId,
         /// Which of its requests.
         number: RequestNumber,
-        /// What.
+        /// The answer.
         outcome: Outcome,
     },
     /// Answer the operator's reconfiguration or leadership transfer.
     AnswerOperator(OperatorAnswer),
-    /// An invariant of our own does not hold: stop the node.
+    /// An internal invariant is broken: stop the node.
     Broken(&'static str),
-    /// What happened, for people. Dropping it changes nothing.
+    /// An event for observers. The executor may drop it.
     Note(E),
     /// Ask the state machine, which has applied everything up to `index`, and answer the client by
     /// [`Outcome::Read`].
     Read {
         /// The question.
         request: ReadRequest,
-        /// What must be applied before it is asked, and is.
+        /// The read index, which is already applied.
         index: LogIndex,
-        /// What the answer rests on.
+        /// The consistency of the answer.
         how: ReadHow,
     },
 }

@@ -1,4 +1,4 @@
-//! How many make a quorum?
+//! Quorum sizes and vote counting.
 //!
 //! All quorum arithmetic of the project is here, by name. Raft takes its
 //! quorum system as a parameter, so that the hybrid can ask for Byzantine

@@ -1,7 +1,7 @@
-//! How do bytes look in a format that people read?
+//! Serialization of bytes, for `#[serde(with)]`.
 //!
-//! As hexadecimal text, for a JSON array of numbers is four times as long and
-//! no clearer. Compact formats keep bytes as they are. For `#[serde(with)]`.
+//! Human-readable formats get hexadecimal text, which is shorter than an array of numbers. Binary formats get raw
+//! bytes.
 
 use bytes::Bytes;
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de};

@@ -1,9 +1,7 @@
-//! What does an executor publish?
+//! The records that an executor publishes.
 //!
-//! A record says what happened, where, when (own clock and global time) and
-//! caused by which record. A simulated world, a live cluster and a trace file
-//! are three sources of one stream of records; whatever is shown is a fold of
-//! them and of nothing else.
+//! A record holds an event, its node, its local and global time, and the record that caused it. Simulations, live
+//! clusters and trace files all produce the same records. Every view is computed from records alone.
 //!
 //! How a view is folded from records (the lab's `trace/view` does it):
 //! * a node's volatile log is the fold of `WriteBegan` (whose snapshots come
@@ -14,7 +12,7 @@
 //! * a message is on its way from `Departed` to `Delivered` or `Dropped`; before
 //!   that it waits at its sender for a write.
 //!
-//! Read `command` next for what people ask for, `any` for the types that join all protocols.
+//! Read `command` next for operator commands, `any` for the types that join all protocols.
 
 use std::sync::Arc;
 
@@ -39,9 +37,9 @@ pub use crate::protocol::{Progress, Role, Timer, TimerKind, Transfer};
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its name; rises within one origin.
+    /// Its id, which increases within one origin.
     pub id: RecordId,
-    /// The record that brought it about; `None` for what came from outside.
+    /// The record that caused it; `None` for external events.
     pub cause: Option<RecordId>,
     /// Global time.
     pub at: Time,
@@ -56,14 +54,14 @@ pub struct Record {
 /// The status of a node of any protocol.
 pub type NodeStatus = Status<Detail>;
 
-/// The whole of a node, for resynchronization.
+/// A node's complete state, for resynchronization.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
     /// How often it has started.
     pub incarnation: Incarnation,
     /// Whether it runs.
     pub up: bool,
-    /// What an observer may know.
+    /// Its status.
     pub status: NodeStatus,
     /// Hard state.
     pub hard: AnyHard,
@@ -72,7 +70,7 @@ pub struct NodeState {
     /// The last entry that was compacted away.
     #[serde(default)]
     pub base: Base,
-    /// What its newest snapshot stands for.
+    /// The metadata of its newest snapshot.
     #[serde(default)]
     pub snapshot: Option<SnapshotMeta>,
     /// Whether its store was never formatted, or was lost.
@@ -133,9 +131,9 @@ pub enum Body {
 
     /// A node sent a message. This record's id names the message from here on.
     Sent {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The message.
         message: AnyMessage,
         /// The write that it waits for.
         after: Option<Ticket>,
@@ -144,16 +142,16 @@ pub enum Body {
     WriteBegan(Write<AnyHard>),
     /// A node answered a client. This record's id names the answer on its way.
     Answered {
-        /// Whom.
+        /// The client.
         client: ClientId,
         /// Which request.
         number: RequestNumber,
-        /// What.
+        /// The answer.
         outcome: Outcome,
     },
     /// A node noted an event.
     Noted(Event),
-    /// What an observer may know of the node changed.
+    /// The node's status changed.
     Status(NodeStatus),
     /// The node stopped: an invariant of its own does not hold.
     Broke {
@@ -198,21 +196,20 @@ pub enum Body {
         /// 1 for the first try.
         attempt: u32,
     },
-    /// A client believes an outcome; the operation is over for it.
+    /// A client accepted an outcome and finished the operation.
     Told {
-        /// Who.
+        /// The client.
         client: ClientId,
         /// Which request.
         number: RequestNumber,
-        /// What it believes.
+        /// The outcome.
         verdict: Verdict,
         /// The result, as people read it.
         result: String,
     },
-    /// A replica has told a client under its signature what came of a request. That proves nothing before enough of them
-    /// tell the same.
+    /// A client received one replica's signed reply. It needs f+1 matching replies.
     Heard {
-        /// Who.
+        /// The client.
         client: ClientId,
         /// Which request.
         number: RequestNumber,
@@ -220,9 +217,9 @@ pub enum Body {
         by: NodeId,
         /// What it says, as people read it.
         result: String,
-        /// How many replicas have told the same so far, this one among them.
+        /// The number of matching replies so far, including this one.
         equal: u32,
-        /// How many have to: one more than may lie.
+        /// The number required: f+1.
         needed: u32,
     },
 
@@ -288,11 +285,11 @@ pub enum Body {
         /// What became of it.
         fate: Fate,
     },
-    /// The node lies from now on: what it says and holds is no matter.
+    /// The node is Byzantine from now on. Checkers ignore its state.
     Lies {
-        /// How, by name.
+        /// The names of its tricks.
         tricks: Vec<String>,
-        /// Whom it is meant for.
+        /// The victims.
         against: Vec<Endpoint>,
     },
 }
@@ -355,7 +352,7 @@ pub enum Fate {
 /// The first record of a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Began {
-    /// `raft`.
+    /// The protocol's name, such as `raft`.
     pub protocol: String,
     /// Scenario or cluster, as people call it.
     pub name: String,

@@ -1,9 +1,7 @@
-//! Where does chance come from?
+//! Deterministic random numbers.
 //!
-//! One seeded generator per concern, cloned with its owner: the same seed gives
-//! the same draws natively and in wasm. The draws below are part of the run's
-//! meaning, so they are spelled out here and not left to a library's choice of
-//! distribution algorithm.
+//! Each component owns a seeded generator. A seed gives the same numbers natively and in wasm. This module implements
+//! the distributions itself, because a library update must not change a run.
 
 use rand_core::{Rng as _, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;

@@ -1,4 +1,4 @@
-//! Which guards make the protocols safe, and what breaks without each?
+//! Protocol rules that the laboratory can switch off.
 //!
 //! Every guard is a named switch, on by default. One mechanism serves the page's
 //! break-it lab, the lessons, and the proof that the checkers work. The native

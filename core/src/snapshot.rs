@@ -1,10 +1,8 @@
-//! What replaces a log's beginning?
+//! Snapshots and their transfer in chunks.
 //!
-//! A snapshot is the state at one index, with sessions and membership (Raft
-//! paper §7; thesis §5.1): a node that has it needs no entry up to that index. It
-//! travels in chunks; [`Assembly`] puts them together again, whatever is lost,
-//! doubled or out of order on the way, and takes no more memory than it was
-//! told. When one is made, sent and installed is in `raft/snapshot`.
+//! A snapshot is the state at one index, with sessions and membership (Raft paper §7; thesis §5.1): a node that has it
+//! needs no entry up to that index. [`Assembly`] reassembles the chunks within a memory limit. It tolerates loss,
+//! duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What survives a crash?
+//! Durable state: disk images and writes.
 //!
 //! A disk image is the formatted store of one node: hard state, snapshot and
 //! log as far as they were synced. Executors apply completed writes to it; a
@@ -16,11 +16,11 @@ use crate::membership::Membership;
 use crate::snapshot::{Base, Snapshot};
 use crate::types::{Incarnation, LogIndex, NodeId, Ticket};
 
-/// What a protocol must not forget apart from its log.
+/// A protocol's durable state apart from its log.
 ///
-/// A write may carry a part of it only: what changed. The store holds the whole.
+/// A write may carry only the changed part. The store holds the complete state.
 pub trait Hard: Clone + Default {
-    /// Takes what a later write says. By default it says everything, and takes the place of what was there.
+    /// Merges a later write. By default it replaces the state.
     fn absorb(&mut self, later: Self) {
         *self = later;
     }
@@ -40,14 +40,13 @@ pub struct Write<H> {
     /// A snapshot that takes the place of the one before it.
     #[serde(default)]
     pub snapshot: Option<Arc<Snapshot>>,
-    /// Remove all entries up to this one; all of the log where it does not hold this one.
+    /// Remove all entries up to this one, or the whole log if it lacks this entry.
     #[serde(default)]
     pub compact: Option<Base>,
 }
 
 impl<H: Clone> Write<H> {
-    /// The write as records tell it: the snapshot's bytes are left out, for they are as large as the state and
-    /// nobody looks into them.
+    /// The write for a record, without the snapshot's bytes.
     #[must_use]
     pub fn recorded<A>(&self) -> Write<A>
     where
@@ -73,8 +72,8 @@ pub struct Format {
     pub cluster: u64,
     /// Whose store it is.
     pub node: NodeId,
-    /// Who belonged to the cluster when it began. It counts until a snapshot or an entry of the log says something
-    /// newer; a node that took its settings' word instead could act on other members after a restart.
+    /// The initial members. They apply until a snapshot or a log entry replaces them. The store holds them so that
+    /// changed settings cannot alter the membership after a restart.
     pub members: Membership,
 }
 
@@ -165,8 +164,7 @@ impl<H: Hard> DiskImage<H> {
         self.take(&mut write.clone())
     }
 
-    /// Applies one completed write that nobody else needs, and empties it: entries are moved, and none is counted
-    /// anew.
+    /// Applies one completed write and moves its entries out of it.
     ///
     /// # Errors
     /// A write that would leave a gap in the log is refused and changes nothing.

@@ -1,4 +1,4 @@
-//! What are the names and numbers that every part of the project shares?
+//! Identifiers, counters and time types.
 //!
 //! Newtypes without aliases: a term passed where an index is expected does not
 //! compile. No `usize` is in anything that is hashed, serialized or drawn.

@@ -1,10 +1,8 @@
-//! What do nodes, the relay and the page say to each other over a WebSocket?
+//! The WebSocket protocol between nodes, the relay and the page.
 //!
-//! One frame is one binary message: a version byte, then the frame in postcard's
-//! encoding. Decoding is total: any bytes give a frame or an error, in memory
-//! that [`MAX_EXPANSION`] bounds by the size of the input; nothing is trusted
-//! that has not been checked here. Sending, rooms and queues are the relay's and
-//! the node's; the page's live source uses this same module.
+//! One frame is one binary message: a version byte, then the frame in postcard encoding. Decoding never panics.
+//! [`MAX_EXPANSION`] bounds its memory relative to the input size. The relay and the node implement sending, rooms and
+//! queues.
 //!
 //! The order of one connection, seen from the joining side:
 //! 1. it sends [`Frame::Hello`], and the relay answers [`Frame::Welcome`] and, as soon as it is

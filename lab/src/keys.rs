@@ -1,13 +1,9 @@
-//! Who can sign in a simulated cluster?
+//! Signing keys for simulated clusters.
 //!
-//! [`Keys`] makes signers and verifiers from a run's seed, so that a run can be
-//! repeated. [`Scheme::Real`] is Ed25519 as on the wire. [`Scheme::Cheap`] is
-//! for explorations, in which the simulator and not the curve should use the
-//! time: a tag of 128 bits (SipHash-2-4) under a secret of the identity. Who
-//! verifies such tags could make them, so the scheme is for worlds that keep
-//! the secrets: here they never leave this module, and what lies in a run gets
-//! the signers of its own identities only. The native node cannot name the
-//! scheme: it does not use this crate.
+//! [`Keys`] derives signers and verifiers from the run's seed. [`Scheme::Real`] is Ed25519. [`Scheme::Cheap`] speeds up
+//! explorations with a 128-bit SipHash-2-4 tag under a secret for each identity. A verifier could forge such tags, so
+//! the secrets never leave this module, and a liar gets only its own signers. The native node does not depend on this
+//! crate and cannot use the cheap scheme.
 
 use core::fmt;
 use core::hash::Hasher as _;
@@ -46,7 +42,7 @@ impl Scheme {
     }
 }
 
-/// The keys of all who take part in a run. Whoever has it can sign for everybody: it stays with the world.
+/// The keys of all nodes and clients. They can sign for any identity, so only the simulator holds them.
 #[derive(Clone, Copy)]
 pub struct Keys {
     seed: u64,

@@ -1,4 +1,4 @@
-//! Which known name does a misspelled name mean?
+//! Suggestions for misspelled names.
 
 use core::cmp::Reverse;
 

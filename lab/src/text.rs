@@ -1,7 +1,7 @@
-//! How do values become text?
+//! Text templates and value formatting.
 //!
-//! A sentence is a template with named places (`{node}`) and stands where it is used. Templates pass through `fill`, so
-//! the English text can serve as a translation key. This module imports nothing else of the laboratory.
+//! A sentence is a template with named placeholders (`{node}`) and is written where it is used. Templates pass through
+//! `fill`, so the English text can serve as a translation key. This module imports nothing else of the laboratory.
 
 use core::fmt;
 

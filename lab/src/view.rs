@@ -1,8 +1,7 @@
-//! What does a person see at one instant?
+//! The state of a cluster at one instant, for display.
 //!
-//! A view is the fold of records up to a cursor, and of nothing else: a
-//! simulation, a live cluster and a trace file give the same view for the same
-//! records. It knows no screen. Read `timeline` next, for seek and step back.
+//! A view is the fold of records up to a cursor, and of nothing else: a simulation, a live cluster and a trace file
+//! give the same view for the same records. It contains no layout. Read `timeline` next, for seek and step back.
 
 use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};

@@ -1,9 +1,7 @@
-//! How does the host's client ask, wait, retry and make up its mind?
+//! The host's client.
 //!
-//! It opens a session first; then every request has a number, and a retry keeps
-//! it, so that the cluster executes it once however often it is sent. Pure: it
-//! is told the time and what arrived, and says what to send and what it
-//! believes ([`Act`]).
+//! The client opens a session, then numbers its requests. A retry keeps its number, so the cluster executes it once.
+//! The client does no I/O: it takes the time and incoming answers, and returns an [`Act`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -111,7 +109,7 @@ impl Client {
         self.wishes.len() + self.open.len() < MAX_WAITING
     }
 
-    /// Somebody wants an operation done, at this node or where the client believes the leader to be.
+    /// Submits an operation to this node, or else to the presumed leader.
     pub(crate) fn wish(&mut self, now: Mono, to: Option<NodeId>, operation: Operation) -> Vec<Act> {
         match self.session {
             Session::Open(session) => vec![self.propose(now, to, session, &operation)],
@@ -128,8 +126,7 @@ impl Client {
         }
     }
 
-    /// Somebody asks for a key beside the log, at this node or where the client believes the leader to be. It needs no
-    /// session, for it changes nothing.
+    /// Reads a key at this node, or else at the presumed leader. The read bypasses the log and needs no session.
     pub(crate) fn read(&mut self, now: Mono, to: Option<NodeId>, key: &str, how: ReadHow) -> Act {
         let operation = Operation::Get { key: key.into() };
         let way = match how {

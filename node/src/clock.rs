@@ -1,8 +1,7 @@
-//! Which clocks does a native node read?
+//! The clocks of a native node.
 //!
-//! The monotonic clock must count suspend: a leader that slept must find its
-//! followers' patience over (CLOCK_BOOTTIME; Rust's `Instant` stands still on
-//! Linux). Where a system has no such clock, `Instant` is the best there is.
+//! The monotonic clock must count suspended time, or a leader could trust an expired lease. Linux provides
+//! CLOCK_BOOTTIME for this. Systems without such a clock fall back to `Instant`.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,7 +1,6 @@
-//! Where does a process take its randomness from?
+//! Entropy for seeds and secrets.
 //!
-//! From the operating system, once for each seed or secret; everything else is
-//! drawn from seeds.
+//! The operating system supplies each seed or secret. All other random numbers derive from the seeds.
 
 /// The operating system has no randomness to give.
 #[derive(Debug, thiserror::Error)]

@@ -1,13 +1,10 @@
-//! How do effects become writes, messages and records on a real machine?
+//! The native executor: turns effects into writes, messages and records.
 //!
-//! The executor's part of the contract in `core::protocol`, without I/O: it is
-//! given inputs with a reading of the clocks, and asked for what is to be done
-//! ([`Output`]). Sends wait for their write, entries are applied in order, and
-//! a node whose invariant broke is not stepped again. What it records is what
-//! the simulator's executor records.
+//! It implements the contract of `core::protocol` without I/O. It takes inputs with a clock reading and returns an
+//! [`Output`]. It holds messages until their write is durable, applies entries in order, and stops a node whose
+//! invariant broke. It produces the same records as the simulator.
 //!
-//! Here are its inputs. Read `effects` next, which carries out what follows from
-//! them; `output` for what it hands over.
+//! This file handles inputs. Read `effects` next, then `output`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -196,7 +193,7 @@ impl<P: Recordable> Executor<P> {
         self.step(now, first, Input::Read(vec![request]));
     }
 
-    /// Somebody asked the node for other members. `None` where it gives no answer: it is broken, or has lost its store.
+    /// Handles a membership change. Returns `None` if the node is broken or has lost its store.
     pub(crate) fn on_change_asked(&mut self, change: MembershipChange) -> Option<OperatorAnswer> {
         let text = format!("{} is asked to change the members", self.node);
         self.answer_operator(text, Input::Reconfigure(Box::new(change)))
@@ -210,7 +207,7 @@ impl<P: Recordable> Executor<P> {
         self.answered.take()
     }
 
-    /// Somebody outside has something to say about the node.
+    /// Records an external remark about the node.
     pub(crate) fn tell(&mut self, text: &str) {
         self.read_clock();
         self.record(None, Body::ConditionChanged { text: text.into() });
@@ -240,7 +237,7 @@ impl<P: Recordable> Executor<P> {
         }
     }
 
-    /// The timer fires now, because somebody asked for it: the node's own clock is moved ahead to its deadline.
+    /// Fires the timer now, by advancing the node's clock to its deadline.
     pub(crate) fn on_timeout_asked(&mut self) {
         let now = self.read_clock();
         let Some(deadline) = self.deadline() else { return };
@@ -252,7 +249,7 @@ impl<P: Recordable> Executor<P> {
         self.step(now, first, Input::DeadlineReached);
     }
 
-    /// Somebody asked the node to hand its leadership over. `None` as for a change of members.
+    /// Handles a leadership transfer. Returns `None` if the node is broken or has lost its store.
     pub(crate) fn on_transfer_asked(&mut self, to: NodeId) -> Option<OperatorAnswer> {
         let text = format!("{} is asked to hand leadership to {to}", self.node);
         self.answer_operator(text, Input::TransferLeadership { to })
@@ -277,7 +274,7 @@ impl<P: Recordable> Executor<P> {
         self.step(now, first, Input::SnapshotTaken { index, digest, data });
     }
 
-    /// Somebody asks for a snapshot now.
+    /// Handles a snapshot request.
     pub(crate) fn on_snapshot_asked(&mut self) {
         let now = self.read_clock();
         let first = self.record(None, Body::SnapshotAsked);

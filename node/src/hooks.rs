@@ -1,9 +1,7 @@
-//! How does a program that runs a node learn what happens to it?
+//! Callbacks for a program that embeds a node.
 //!
-//! By [`Hooks`]: the node's loop calls them after each step that changed
-//! something, in its own task, so they must return soon and hand on what takes
-//! longer. Several changes within one step are told as one. They know what the
-//! node believes and decide nothing; whoever wants everything reads its records.
+//! The node's task calls the [`Hooks`] after each step that changed something, so they must return quickly. It merges
+//! the changes of one step. Hooks cannot influence the node. Read the node's records to see every event.
 
 use quorumscope_core::record::{NodeStatus, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};

@@ -1,15 +1,11 @@
-//! Who owns the nodes of a process, and carries out what people ask for?
+//! The host: owns the nodes of a process and executes commands.
 //!
-//! The host: it starts the nodes, each on a store that outlives it, joins the
-//! room itself, and turns a controller's command into what it means on a real
-//! machine. A crash kills the node's task and drops all that was not in its
-//! store; a restart starts it anew from there. Cuts are the relay's to apply.
-//! The host also speaks for a client, by whose session people propose.
+//! The host starts each node on a store that outlives it, and joins the relay's room. It executes the controllers'
+//! commands and runs the client that submits their proposals.
 //!
-//! It records what no node can: crashes, cuts, and what the client asks and is
-//! told, as `NodeId(0)`, the world.
+//! It records crashes, cut links and client operations under `NodeId(0)`.
 //!
-//! Read `commands` next for what it carries out, `records` for what it says.
+//! Read `commands` next, then `records`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +42,7 @@ pub struct HostSettings {
     pub name: String,
     /// Settings of the cluster; its voters are started.
     pub config: Config<AllOn>,
-    /// So many nodes more, numbered after the last voter. They belong to nothing until somebody adds them.
+    /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
     pub spares: u32,
     /// `ws://host:port/peer`.
     pub url: String,
@@ -213,7 +209,7 @@ impl Owner {
                         Some(Existence::Running { node, .. }) => node.report().await,
                         Some(Existence::Down | Existence::Ending { .. }) | None => None,
                     };
-                    // Whoever asked may have gone.
+                    // The caller may have gone.
                     let _ = answer.send(report);
                 },
                 () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),

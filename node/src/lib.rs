@@ -1,15 +1,14 @@
-//! How does a protocol run on a real machine?
+//! The native node: runs a protocol on a real machine.
 //!
-//! `core` says what a node does; this crate is the executor that does it: real
-//! clocks, a store, connections, a process that may be killed. It keeps the same
-//! contract as the simulator's executor and publishes the same records.
+//! This crate supplies the clocks, the store and the connections. It keeps the same contract as the simulator and
+//! publishes the same records.
 //!
-//! * `executor`: effects become writes, messages and records. No I/O: it is told and asked.
-//! * `node`: what its owner holds, and in `node/life` the loop: clock, writer, connection, and what a person asks for.
-//! * `hooks`, `propose`: what a program that runs a node hears of it, and asks of it.
-//! * `store`: what outlives the node. In memory for now; a durable log is one more implementation.
-//! * `link`: the connection to the relay, made again when it breaks.
-//! * `host`: owns several nodes of one process, speaks for a client, and in `host/commands` carries out commands.
+//! - `executor` turns effects into writes, messages and records, without I/O.
+//! - `node` is the owner's handle, and `node/life` the event loop.
+//! - `hooks` and `propose` are the interface for embedding programs.
+//! - `store` holds the state that survives a restart, currently in memory.
+//! - `link` keeps the connection to the relay.
+//! - `host` owns the nodes of a process and executes commands.
 //!
 //! **Time.** A node reads two clocks of its own: a monotonic one that counts suspend, for
 //! deadlines, and the wall clock, for log time. The global time of its records is its own
@@ -17,7 +16,7 @@
 //! monotonic clock. Nodes of one process share one estimate; those of several machines differ as
 //! much as their wall clocks do.
 //!
-//! Left out so far: the durable log, connections from node to node without a relay.
+//! Not implemented: a log on disk, and direct connections between nodes.
 
 mod client;
 mod clock;

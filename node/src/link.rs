@@ -1,10 +1,7 @@
-//! How does a node or a host stay connected to the relay?
+//! The connection to the relay.
 //!
-//! One task keeps one connection: it says hello, passes frames both ways through
-//! bounded queues, and connects again when the connection breaks. Pauses grow to
-//! a cap and are random within it, so that many nodes do not return as one.
-//! Frames that wait while there is no connection are dropped: their owner is
-//! told when the connection is back, and says then what is true by then.
+//! One task sends the hello, passes frames through bounded queues, and reconnects with capped, randomized backoff. It
+//! drops frames while disconnected. After reconnecting it notifies its owner, which sends its current state.
 
 use std::time::Duration;
 

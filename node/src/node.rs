@@ -1,10 +1,7 @@
-//! What surrounds an executor while its node runs?
+//! A running node and its handle.
 //!
-//! Three tasks: the loop, the writer, the link. The loop is the only one that
-//! touches the executor. The writer takes whatever writes have gathered as one
-//! batch, so one sync covers them all, and reports the last ticket. Killing a
-//! node drops all three, and with them the protocol's value and the writes that
-//! the store has not taken: only the store is left. Read `life` next: the loop.
+//! A node has three tasks: the event loop, the writer and the link. Only the loop uses the executor. Killing a node
+//! drops all three, including unfinished writes. Only the store remains. Read `life` next.
 
 use std::time::Duration;
 
@@ -96,7 +93,7 @@ impl Node {
         Self::start_with(settings, store, NoHooks)
     }
 
-    /// The same, with somebody who hears of what happens to it.
+    /// Starts a node with hooks.
     ///
     /// # Errors
     /// The settings make no sense, or the store cannot be read or is another node's.

@@ -166,7 +166,7 @@ impl Store<HardState> for FailingStore {
 
 const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
 
-/// TRAPS: a full disk or a failed fsync taken for success. Nobody has to wait for a timeout to hear of it.
+/// Trap: a full disk or a failed fsync taken for success. Nobody has to wait for a timeout to hear of it.
 #[tokio::test]
 async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
     let go_on = Arc::new(tokio::sync::Semaphore::new(0));

@@ -1,8 +1,7 @@
-//! What becomes of a command that a program proposes at its own node?
+//! Proposals from the embedding program.
 //!
-//! Either it stands at an index of a term, or there is an error that says
-//! whether it may still happen. Answers to such commands stay in the process;
-//! those to the relay's clients leave it.
+//! A proposal returns its index and term, or an error that says whether the command may still commit. These answers do
+//! not pass through the relay.
 
 use std::collections::BTreeMap;
 
@@ -107,12 +106,12 @@ impl Pending {
     /// The node is over, and nobody will be answered any more: all who wait are told why.
     pub(crate) fn give_up(&mut self, why: &ProposeError) {
         for asker in std::mem::take(&mut self.0).into_values().flatten() {
-            // Whoever asked may have gone.
+            // The caller may have gone.
             drop(asker.send(Err(why.clone())));
         }
     }
 
-    /// Takes an answer of the node. False where it is meant for somebody outside.
+    /// Takes an answer of the node. Returns false if it is for a remote client.
     pub(crate) fn answer(
         &mut self,
         client: ClientId,
@@ -125,7 +124,7 @@ impl Pending {
             self.0.insert((client, number), None);
         }
         if let Some(asker) = asker {
-            // Whoever asked may have gone.
+            // The caller may have gone.
             drop(asker.send(placed(outcome, term_at)));
         }
         true

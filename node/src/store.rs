@@ -1,10 +1,7 @@
-//! What outlives a node?
+//! Storage for hard state, snapshot and log.
 //!
-//! Its store: hard state, snapshot and log as far as they were synced. A store takes
-//! writes in batches, in the order of their tickets, and what it has taken is
-//! durable once the call returns: so one sync covers a whole batch. A write
-//! that fails is never tried again, since what the disk holds after a failed
-//! sync is unknown: the node stops.
+//! A store takes writes in batches, in ticket order. A batch is durable when the call returns. If a write fails, the
+//! node stops and does not retry, because the disk's content is unknown after a failed sync.
 //!
 //! [`MemoryStore`] outlives its node, not its process.
 

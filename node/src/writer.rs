@@ -1,7 +1,7 @@
-//! How do a node's writes get to its store?
+//! The task that writes to the store.
 //!
-//! In batches: whatever has gathered while the store was busy is one batch, so
-//! that one sync covers it all. The loop of `node` hears the last ticket.
+//! It batches the writes that arrived while the store was busy, so one sync covers them. It reports the last ticket to
+//! the event loop.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::Write;

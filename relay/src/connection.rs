@@ -1,9 +1,8 @@
-//! What does one connection live through?
+//! One WebSocket connection.
 //!
-//! Hello within a few seconds, or a problem and the end; then two loops in one
-//! task, so that neither waits for the other: one reads, checks and hands frames
-//! to the room, the other writes what is queued and, for observers, a batch of
-//! records at most 20 times a second. Whatever ends it is said in a last frame.
+//! The peer must send a hello within a few seconds. Then two loops run concurrently. One validates incoming frames and
+//! passes them to the room. The other writes queued frames, and batches of records at most 20 times a second. The last
+//! frame says why the connection ends.
 
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -39,7 +38,7 @@ pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mu
         ending = converse(&mut sink, &mut source, &rooms, may_be_node) => ending,
         _ = stop.wait_for(|stop| *stop) => Some(Code::ShuttingDown.with("the relay is stopping")),
     };
-    // Whoever does not take its farewell in time goes without.
+    // Do not wait long for the peer to read the last frame.
     let _ = timeout(Duration::from_secs(1), say_goodbye(&mut sink, ending)).await;
 }
 

@@ -1,11 +1,10 @@
-//! Who may ask at all?
+//! Checks of the `Origin` and `Host` headers.
 //!
-//! A page of another site must not reach the relay through its visitor's browser:
-//! * its requests name their own origin, which is then not the host that was asked;
-//! * a name of its own that it points at this machine (DNS rebinding) stands in `Host`, which
-//!   must therefore be an IP address, `localhost`, or a name that was allowed on purpose.
+//! Another site must not reach the relay through a visitor's browser:
+//! - `Origin` must match the requested host.
+//! - `Host` must be an IP address, `localhost` or an allowed name. This prevents DNS rebinding.
 //!
-//! Programs send no origin. Whether they may join is decided by their token.
+//! Programs send no origin. Their token decides whether they may join.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -34,7 +33,7 @@ pub(crate) enum Refusal {
     /// No host, or more than one.
     #[error("refused: the request must name one host")]
     NoHost,
-    /// A name that somebody else may own.
+    /// A host name that is not allowed.
     #[error("refused: the host \"{0}\" is not served here; open the page by IP address or as localhost")]
     ForeignHost(String),
     /// Another site's page.

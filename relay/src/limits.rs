@@ -1,7 +1,6 @@
-//! How much may one connection ask of the relay?
+//! Limits for each connection.
 //!
-//! Each limit is named with its reason; a frame beyond one is answered with a
-//! code and ends that connection alone.
+//! A frame that exceeds a limit gets an error code and closes its connection.
 
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,9 @@
-//! What happens between the members of one room?
+//! Routing within a room.
 //!
-//! Envelopes go from node to node, requests and answers between host and nodes,
-//! commands from controllers to the host, records into the stream. Whatever
-//! cannot be carried is returned to its sender, who records the loss: so the
-//! picture never keeps a message in flight that is gone.
+//! Envelopes go from node to node, requests and answers between host and nodes, commands from controllers to the host,
+//! records into the stream. The relay returns an undeliverable message to its sender, which records the loss.
 //!
-//! The state is behind one lock that is held for short, synchronous steps only.
-//! Connections are `connection`'s, the stream is `stream`'s.
+//! One lock protects the state. It is held only for short, synchronous steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,8 +1,7 @@
-//! How does the relay listen, and how does it stop?
+//! The listener and its shutdown.
 //!
-//! One listener serves the page and two doors for WebSockets: `/live` for those
-//! who look and command, `/peer` for nodes and hosts, whose frames may be large.
-//! Stopping tells every connection, waits a little, and leaves nothing behind.
+//! One listener serves the page and two WebSocket endpoints: `/live` for observers and controllers, `/peer` for nodes
+//! and hosts. On shutdown the relay notifies every connection and waits briefly for it to close.
 
 use std::collections::BTreeMap;
 use std::future::Future;

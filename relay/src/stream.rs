@@ -1,9 +1,7 @@
-//! What does a room remember, and what does each observer get of it?
+//! A room's stream of records.
 //!
-//! One ring of encoded records for all observers; each observer is a cursor in
-//! it. So the memory of a room is bounded however many observe it, and a slow
-//! observer costs nothing but its own connection: once it lags too far, its
-//! backlog is dropped and it starts over behind a gap.
+//! All observers share one ring buffer of encoded records, and each has a cursor. Memory is therefore bounded for any
+//! number of observers. An observer that lags too far loses its backlog and resumes after a gap.
 //!
 //! A record means little without what went before. The relay therefore asks all
 //! nodes for their state in *rounds*; the position where a round was asked for
@@ -104,8 +102,8 @@ impl Stream {
         }
     }
 
-    /// The time that a record of `at` has in the stream. Members publish side by side, each by its own clock, so
-    /// times that hardly differ come out of order; whoever looks a time up needs them in order.
+    /// The stream time for a record of time `at`. Members use their own clocks, so close times can arrive out of order.
+    /// Lookups by time need them sorted.
     pub(crate) fn time_of(&self, at: Time) -> Time {
         let last = self.records.back().map_or(at, |(last, _)| *last);
         if last - at < CLOCKS_DIFFER { at.max(last) } else { at }

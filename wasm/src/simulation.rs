@@ -1,10 +1,8 @@
 //! What can JavaScript do with a run?
 //!
-//! Every argument is taken as it comes and checked here or in `convert`: a
-//! wrong one throws an `Error` with a `code` and changes nothing. A method
-//! called after `free()` throws too, but without a code: there is no object
-//! left that could know one. Left out: time that passes by itself; whoever
-//! wants that calls `runUntil` from a timer. Read `past` next.
+//! Every argument is taken as it comes and checked here or in `convert`: a wrong one throws an `Error` with a `code`
+//! and changes nothing. A method called after `free()` throws too, but without a code: there is no object left that
+//! could know one. Time does not pass by itself: call `runUntil` from a timer. Read `past` next.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};

@@ -104,7 +104,7 @@ pub enum Message {
     Address,
     /// The address is to name what is seen.
     WriteAddress,
-    /// Somebody has handed a file over.
+    /// The user has supplied a file.
     File(web_sys::File),
     /// It was read.
     Read(files::Turn, Result<Trace, String>),

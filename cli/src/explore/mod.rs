@@ -1,6 +1,6 @@
 //! `quorumscope explore`: many seeds with generated faults, each checked.
 //!
-//! What it prints is in `report`, how seeds are run on all cores in `sweep`.
+//! `report` prints the results. `sweep` runs the seeds in parallel.
 
 mod report;
 
@@ -32,31 +32,32 @@ const MAX_JOBS: u64 = 1_024;
 pub struct Arguments {
     #[arg(long, value_name = "P", help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
     protocol: String,
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
     nodes: u32,
-    /// Which seeds: the first, and the one after the last
+    /// Range of seeds; the end is excluded
     #[arg(long, allow_hyphen_values = true, value_name = "A..B", default_value = "0..100")]
     seeds: String,
-    /// Which faults happen: none, light, heavy, or byzantine, with nodes that lie [default: heavy; with --rule-off those that are likely to miss the rule]
+    /// Faults to inject: none, light, heavy or byzantine [default: heavy; with --rule-off, faults that are likely to
+    /// expose the missing rule]
     #[arg(long, value_name = "PROFILE")]
     faults: Option<String>,
-    /// How many nodes lie, with --faults byzantine [default: drawn for each run, no more than the protocol tolerates]
+    /// Number of lying nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
     #[arg(long, value_name = "K", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
     liars: Option<u32>,
-    /// Timeouts, windows and pace of the faults for which network: lan, wan or throughput
+    /// Network profile for timeouts, windows and faults: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan")]
     profile: String,
     /// How long each run lasts in virtual time, 30s to 3600s
     #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
     until: String,
-    /// How nodes and clients sign, if nodes may lie: real (Ed25519), or cheap (tags that no simulated node can forge)
+    /// Signature scheme of Byzantine protocols: real (Ed25519) or cheap (tags that no simulated node can forge)
     #[arg(long, value_name = "SCHEME", default_value = "cheap")]
     signer: String,
     /// Switch a rule off; may be given several times
     #[arg(long, value_name = "R")]
     rule_off: Vec<String>,
-    /// How many threads [default: one a core]
+    /// Number of threads [default: one for each core]
     #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=MAX_JOBS))]
     jobs: Option<usize>,
     /// Print one JSON object
@@ -65,18 +66,18 @@ pub struct Arguments {
     /// Shorten the first failing run
     #[arg(long)]
     shrink: bool,
-    /// Explore all seeds, also after a failure, and count what broke
+    /// Continue after a failure, and count the violations
     #[arg(long)]
     keep_going: bool,
-    /// Look for runs that break this property, as agreement or liveness-after-calm, and only count what else breaks
+    /// Look for violations of this property, such as agreement or liveness-after-calm; only count the others
     #[arg(long, value_name = "PROPERTY")]
     property: Option<String>,
-    /// Where the page is that the printed link opens
+    /// Base URL of the page for the printed link
     #[arg(long, value_name = "URL", default_value = output::PAGE, value_parser = output::page)]
     page: String,
 }
 
-/// The arguments, understood.
+/// The validated arguments.
 struct Plans {
     protocol: ProtocolName,
     seeds: (u64, u64),

@@ -1,4 +1,4 @@
-//! What does an exploration print, for people and as JSON?
+//! The output of `explore`, as text and as JSON.
 //!
 //! The JSON shape is a contract: fields are added, never renamed.
 
@@ -85,7 +85,7 @@ pub(super) fn make_report(
 ) -> Report {
     let coverage = output::counters(&swept.coverage);
     let enough = swept.runs >= COVERAGE_FROM && arguments.nodes >= COVERAGE_NODES;
-    // Whoever says how many lie asks what those break: they may do it all in one way, and before much else happens.
+    // With a fixed number of liars, runs may fail before they cover every fault.
     let must = plans.profile.filter(|_| plans.rules_off.is_empty() && enough && arguments.liars.is_none());
     let must = must.filter(|_| plans.property.is_none());
     let must = must.map(|profile| profile.must_cover(plans.protocol)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What does a client believe?
+//! Signed replies, and how a client counts them.
 //!
 //! Each replica answers for itself and signs. Fewer than f+1 equal answers may
 //! all come from liars; of f+1 one is honest (PBFT §4.1). Equal means: the same

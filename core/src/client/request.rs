@@ -1,4 +1,4 @@
-//! How does a client ask, so that nobody can ask in its name?
+//! Signed client requests.
 //!
 //! Requests travel in bundles: one client, one signature over all of them. A
 //! bundle of one is a request signed by itself; larger ones spare signatures

@@ -1,4 +1,4 @@
-//! What stands for contents too long to sign?
+//! Cryptographic hashes.
 //!
 //! Their SHA-256. [`Digest`](crate::types::Digest) tells runs apart and
 //! protects against nobody; this is what protocols with liars in them use.

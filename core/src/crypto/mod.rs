@@ -1,11 +1,9 @@
-//! Who said what, and how does anybody else know?
+//! Identities, signatures and hashes.
 //!
-//! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes
-//! that name the cluster, the configuration, the instance, the protocol and
-//! the kind of what is said. The three together are a [`Claim`], and a
-//! [`Verifier`] says whether claims hold. Executors verify all claims of a
-//! message, in batches, before a protocol sees it; [`Verified`] is a node's
-//! memory of what it has verified already.
+//! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that name the cluster, the configuration,
+//! the instance, the protocol and the message kind. The three together are a [`Claim`], and a [`Verifier`] checks
+//! claims. Executors verify all claims of a message, in batches, before a protocol sees it. [`Verified`] caches the
+//! claims that a node has verified.
 //!
 //! **One predicate.** A signature holds by the rules of ZIP 215: canonical `s`,
 //! any encoding of `R` that decodes, and the equation times the cofactor. Only
@@ -24,9 +22,8 @@
 //! without (it judges ours in the tests); `ed25519-consensus` 2, which rests on
 //! a fork of the curve and on `sha2` 0.9.
 //!
-//! Left out: secrets at rest and their entropy (the native node's), signatures
-//! that aggregate (certificates are lists), and nonces (the channel's: they
-//! have no place in what forms certificates). Read `statement` next.
+//! Not included: key storage, key generation, aggregate signatures (certificates are lists) and nonces (they belong to
+//! the channel). Read `statement` next.
 
 mod ed25519;
 mod fixed;

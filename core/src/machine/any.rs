@@ -1,4 +1,4 @@
-//! Which machine does a log drive, where that is known only when it runs?
+//! A state machine chosen at run time.
 //!
 //! A laboratory chooses the machine by a scenario; a native node knows its own
 //! type and has no need of this. Commands of different machines differ in

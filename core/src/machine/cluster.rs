@@ -1,4 +1,4 @@
-//! How does a cluster agree on who is in it and what runs where?
+//! A state machine for nodes, agents and resources.
 //!
 //! Nodes join and leave, agents are spawned on nodes, agents hold resources for
 //! a while or for good, settings have versions, and misbehaviour is recorded.

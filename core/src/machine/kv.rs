@@ -1,4 +1,4 @@
-//! What is the smallest useful state machine?
+//! A key-value state machine.
 //!
 //! A key-value store: set, get, delete. A get goes through the log like a set,
 //! or beside it as a read. A value may have a time to live, which is decided by

@@ -1,4 +1,4 @@
-//! How are cases and the cluster asked for what is in them?
+//! Queries of the workflow and cluster machines.
 //!
 //! Each of their commands changes something; this question changes nothing, so
 //! it may go beside the log as a read, or through it like a command. It names

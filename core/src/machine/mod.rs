@@ -1,11 +1,11 @@
-//! What do replicated logs drive?
+//! Replicated state machines.
 //!
 //! A state machine applies committed payloads in order; equal payloads in equal
 //! order give equal states and equal results on every replica. It never reads a
 //! clock: time is the entry's log time. Protocols never see this module.
 //!
-//! Left out: commands over several ranges. Read `kv` next, the smallest one;
-//! `session` for what stands between the log and every machine.
+//! Commands over several ranges are not supported. Read `kv` next, the smallest machine. `session` deduplicates
+//! commands for all machines.
 
 use bytes::Bytes;
 

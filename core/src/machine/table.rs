@@ -1,4 +1,4 @@
-//! How are a few thousand named things kept in order?
+//! An ordered map for the state machines.
 //!
 //! A sorted list of boxes: it costs a page far less code than a tree. A new name
 //! moves what stands behind it, 32 bytes each; names that rise move nothing.

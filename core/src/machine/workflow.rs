@@ -1,4 +1,4 @@
-//! How do many workers move cases along without doing a step twice?
+//! A state machine for versioned workflow cases.
 //!
 //! A case has a state, policies, overlays and further facts, and a version that
 //! rises by one with each change. A change names the version that it makes, so

@@ -1,4 +1,4 @@
-//! Where does a step write down what follows from it?
+//! The effect buffer.
 //!
 //! In one buffer, which the executor reuses for every step.
 
@@ -149,7 +149,7 @@ impl<M, H, E> Effects<M, H, E> {
         self.list.iter_mut()
     }
 
-    /// Empties the buffer and keeps its memory.
+    /// Empties the buffer and keeps its capacity.
     pub fn clear(&mut self) {
         self.list.clear();
     }
@@ -160,7 +160,7 @@ impl<M, H, E> Effects<M, H, E> {
         &self.list
     }
 
-    /// Whether nothing was written down.
+    /// Whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()

@@ -1,4 +1,4 @@
-//! What is an operator told?
+//! Answers to operator requests.
 //!
 //! An operator who asks for a reconfiguration or a leadership transfer is answered like a
 //! client: at once whether the node does it, and later what has come of it.
@@ -11,9 +11,9 @@ use crate::types::{LogIndex, NodeId, Term};
 /// The answer to [`Input::Reconfigure`](super::Input::Reconfigure) and
 /// [`Input::TransferLeadership`](super::Input::TransferLeadership).
 ///
-/// The step that takes the request says whether it is accepted; a Paxos leader with a full window says it once an
-/// instance opens. What was accepted is answered once more when it is over; a node that crashes
-/// before that gives no second answer, and the current configuration tells what has happened.
+/// The node accepts or refuses a request in the same step. A Paxos leader with a full window answers when an instance
+/// opens. An accepted request gets a second answer when it ends, unless the node crashes first. In that case, check the
+/// current configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OperatorAnswer {
     /// The change is in the leader's log and acts from there on. It is not committed yet.
@@ -39,7 +39,7 @@ pub enum OperatorAnswer {
     },
     /// Nothing has changed.
     TransferRefused(TransferRefusal),
-    /// A leader is known. The transfer has failed where that is not the one who was to lead.
+    /// A leader is known. The transfer failed if it is not the target.
     TransferOver {
         /// Who was to lead.
         to: NodeId,
@@ -48,14 +48,14 @@ pub enum OperatorAnswer {
     },
 }
 
-/// What became of a change of members that a leader had accepted.
+/// The outcome of an accepted membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChangeFate {
     /// It is committed and stays.
     Committed,
-    /// Another leader's log has taken its place here. It can only come back where a node that still holds it is elected.
+    /// Another leader overwrote it here. It can return only if a node that still holds it is elected.
     RolledBack,
-    /// A snapshot has taken the place of the log: the members in it tell.
+    /// A snapshot replaced the entry. Check the snapshot's membership.
     Unknown,
 }
 
@@ -64,7 +64,7 @@ pub enum ChangeFate {
 pub enum ChangeRefusal {
     /// Only the leader changes members.
     NotLeader {
-        /// Who may know better.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// One change at a time: that at `index` is not committed, or joint.
@@ -72,7 +72,7 @@ pub enum ChangeRefusal {
         /// Its position.
         index: LogIndex,
     },
-    /// The leader has not committed in its term: what an older leader changed may be unknown to it.
+    /// The leader has not committed in its term, so it may not know of an earlier leader's change.
     NothingCommittedInTerm,
     /// A learner that lags would hold up every commit (thesis §4.2.1).
     NotCaughtUp(NodeId),

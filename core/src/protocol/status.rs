@@ -1,4 +1,4 @@
-//! What may an observer know of a node?
+//! A node's observable status.
 //!
 //! An executor records the [`Status`] after each step that changes it. No decision depends on it.
 
@@ -22,11 +22,11 @@ pub enum Role {
     Learner,
     /// Gets what is committed and answers reads; never votes.
     Observer,
-    /// Gets what is committed, and the bodies of the ranges that it subscribes to.
+    /// Receives committed entries, with payloads only for its subscribed ranges.
     Edge,
 }
 
-/// What an observer may know of a node apart from its log and hard state.
+/// A node's observable state, apart from its log and hard state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Status<D> {
     /// What it does.
@@ -49,7 +49,7 @@ pub struct Status<D> {
     pub votes: Vec<(NodeId, bool)>,
     /// A leader's knowledge of its followers; sorted by node.
     pub progress: Vec<Progress>,
-    /// What only nodes of its protocol have.
+    /// Protocol-specific state.
     #[serde(default = "Option::default")]
     pub detail: Option<Box<D>>,
 }
@@ -97,9 +97,9 @@ pub struct Timer {
 pub enum TimerKind {
     /// Waits for a leader.
     Election,
-    /// Reminds the leader to show that it lives.
+    /// Triggers the leader's next heartbeat.
     Heartbeat,
-    /// Ends a view that brings nothing.
+    /// Ends a view that makes no progress.
     Pacemaker,
     /// Waits for the oldest request to be executed, or for a new view.
     Request,

@@ -1,4 +1,4 @@
-//! Which protocols exist?
+//! The protocols and their registry.
 //!
 //! Each protocol has one folder. [`with_protocols!`](crate::with_protocols) is the registry: every `Any…` type and every
 //! dispatch over protocols comes from it.

@@ -1,4 +1,4 @@
-//! What is ordered as one?
+//! Batches of requests.
 //!
 //! A batch holds bundles of requests and the log time that its proposer stamped.
 //! Once it is decided it becomes entries: one for each request, and a tick where

@@ -1,4 +1,4 @@
-//! What proves that a quorum has said one thing?
+//! Quorum certificates.
 //!
 //! Signatures of enough distinct voters over one statement. The voters' own
 //! statement is computed by a node that uses the certificate, so that a certificate

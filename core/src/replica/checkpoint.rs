@@ -1,4 +1,4 @@
-//! What proves a state?
+//! Checkpoint certificates.
 //!
 //! Replicas sign a [`Checkpoint`]: where it is in the order of batches and
 //! in the log, and the hash of the snapshot's bytes, which hold the state and

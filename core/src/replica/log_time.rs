@@ -1,4 +1,4 @@
-//! Which stamps does an honest node believe?
+//! Validation of log time.
 //!
 //! A proposer that lies could move log time to where leases and expiries end.
 //! A stamp is believed where it is close to the believer's own wall clock; where

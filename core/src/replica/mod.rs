@@ -1,16 +1,13 @@
-//! What do the protocols share that hold although some nodes lie?
+//! The parts that the Byzantine protocols share.
 //!
-//! Up to f = ⌊(n−1)/3⌋ voters may do anything; quorums of ⌊(n+f)/2⌋ + 1 share an
-//! honest one ([`quorum`](crate::quorum)). Requests are signed by their clients
-//! ([`Bundle`]), ordered in batches ([`Batch`]), executed as entries of a log
-//! that is alike at all honest nodes, and answered by each of them ([`Reply`]):
-//! a client believes f+1 equal answers. Every statement is signed; signatures
-//! are listed by [`Protocol::claims`](crate::protocol::Protocol::claims) and
-//! verified by the executor before a protocol sees the message.
+//! Up to f = ⌊(n−1)/3⌋ voters may do anything; quorums of ⌊(n+f)/2⌋ + 1 share an honest one
+//! ([`quorum`](crate::quorum)). Requests are signed by their clients ([`Bundle`]), ordered in batches ([`Batch`]),
+//! executed as entries of a log that is identical at all honest nodes, and answered by each of them ([`Reply`]): a
+//! client accepts f+1 equal answers. Every statement is signed; signatures are listed by
+//! [`Protocol::claims`](crate::protocol::Protocol::claims) and verified by the executor before a protocol sees the
+//! message.
 //!
-//! Read `request` next, then `batch`, `reply` and `pool`; then `pbft` or `hotstuff`,
-//! and `hybrid`, which goes over to `pbft` where it feels threatened; then `evidence`:
-//! what proves that a node has lied.
+//! Read `batch` and `pool` next, then `kernel`. `evidence` proves that a node has lied.
 
 pub mod batch;
 pub mod certificate;

@@ -1,4 +1,4 @@
-//! What has been promised to the disk, and what has the disk confirmed?
+//! Tracking of pending and durable writes.
 //!
 //! All that one step writes goes out as one write under one ticket, reserved
 //! when the step first needs it; the disk confirms writes in order. The log holds

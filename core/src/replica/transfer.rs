@@ -1,4 +1,4 @@
-//! How does a replica get a state that it cannot compute any more?
+//! State transfer.
 //!
 //! It has the proof of a checkpoint and asks anybody for the snapshot's bytes,
 //! chunk by chunk, each time for what follows the bytes that it has: a lost

@@ -1,4 +1,4 @@
-//! How is a frame of the version before read?
+//! Decoding of the previous wire version.
 //!
 //! Types on the wire change in two ways only. A new variant goes last in its
 //! enum, so that the others keep their numbers. A new field goes last in its

@@ -1,4 +1,4 @@
-//! Can tricks do anything to those whom they are meant for?
+//! Validation of a trick's targets.
 //!
 //! A liar's victims are named, or drawn. Tricks that are done to all alike have
 //! none; twins part the other nodes, so that some have to be left for the first

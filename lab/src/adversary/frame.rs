@@ -1,4 +1,4 @@
-//! How does a liar make an honest node look like one?
+//! Forged evidence against honest nodes.
 //!
 //! It signs attestations in another's name that contradict each other, with its own
 //! key: the form is that of evidence, and the signatures do not hold. It does

@@ -1,4 +1,4 @@
-//! Which lies need to know nothing of a protocol?
+//! Tricks that work in every protocol.
 //!
 //! Messages are left out, delayed, said again, repeated, and spoiled. What is
 //! done to replies is here too: they are the same in all protocols.

@@ -1,9 +1,8 @@
-//! How does a node lie?
+//! Byzantine behaviour for simulated nodes.
 //!
-//! A liar runs the honest protocol inside, and what that says passes through the
-//! liar's [`Trick`]s, in order. It waits for no disk. It has its own key and
-//! those of the liars it works with, and no other: what it says in the name of
-//! an honest node is made up. Chance comes from the run's seed.
+//! A liar runs the honest protocol and passes each outgoing message through its [`Trick`]s, in order. It does not wait
+//! for its disk. It holds only its own key and those of colluding liars, so it cannot sign for an honest node. The
+//! run's seed decides its random choices.
 //!
 //! `generic` has the tricks that work in every protocol; `protocols/<name>/lies` has the others. `aim` checks a trick's
 //! targets, `epoch` carries tricks across reconfigurations, `frame` forges evidence, and `copy` runs a twin's second

@@ -1,4 +1,4 @@
-//! Which lies have a name?
+//! The list of tricks.
 //!
 //! A scenario names them, an exploration draws them, and a counter of each name
 //! says how often it was done.

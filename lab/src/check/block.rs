@@ -1,4 +1,4 @@
-//! Which operations on a key must stand side by side?
+//! Blocks: operations on a key that must be adjacent in a linearization.
 //!
 //! Where only one operation wrote a value, all operations that saw the value
 //! stand between that write and the next: first the gets, then the one set or
@@ -67,7 +67,7 @@ impl Block {
         log_time: (Wall(0), Wall(0)),
     };
 
-    /// Puts operations behind it, in any order among themselves. Returns whether they may stand there.
+    /// Appends operations that may run in any order. Returns whether they can follow this block.
     fn append<'a>(&mut self, behind: impl Iterator<Item = &'a Self>) -> bool {
         let before = *self;
         for step in behind {

@@ -1,4 +1,4 @@
-//! Do honest nodes agree, on what clients asked for, and for good?
+//! Checks of agreement, validity and integrity.
 //!
 //! Agreement, validity and integrity, as every protocol owes them whose nodes
 //! may lie. Only honest nodes are watched; what liars hold or say is no matter.

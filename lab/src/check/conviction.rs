@@ -1,4 +1,4 @@
-//! Was anybody convicted who has not lied?
+//! The check that no honest node is convicted.
 //!
 //! The laboratory knows who lies; the nodes know only what was signed.
 

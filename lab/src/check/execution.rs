@@ -1,8 +1,7 @@
-//! Do all nodes execute the same?
+//! The check that all nodes apply the same entries.
 //!
-//! Whoever applies an entry, or stands at an index when a snapshot is made or
-//! installed, is compared with whoever was there first. What is found is kept
-//! here for all checkers of a run.
+//! The first node to apply an entry, or to make or install a snapshot at an index, sets the reference for all other
+//! nodes. This module also collects the violations of all checkers.
 
 use std::sync::Arc;
 
@@ -29,7 +28,7 @@ struct FirstApplied {
 pub(crate) struct Execution {
     /// By index: what was applied first, and by whom.
     applied: Arc<Vec<Option<FirstApplied>>>,
-    /// By index: the state of whoever stood there first when a snapshot was made or installed.
+    /// By index: the state of the first node that made or installed a snapshot there.
     states: Arc<LiteMap<LogIndex, (Digest, NodeId)>>,
     findings: Vec<Violation>,
     reported: LiteMap<&'static str, u32>,

@@ -1,4 +1,4 @@
-//! Is there one order of all operations that explains what every client saw?
+//! The linearizability checker.
 //!
 //! Each operation must take effect at one instant between its invocation and
 //! its answer (Herlihy and Wing). A history is linearizable exactly if its part

@@ -1,9 +1,7 @@
-//! Does what happened keep what the protocol promises?
+//! Checkers for safety, linearizability and liveness.
 //!
-//! Checkers are pure and incremental: the world feeds them states, disk images
-//! and apply effects after each event, never notes, so a node cannot talk them
-//! into anything. What they find is a [`Violation`]
-//! with the property, the node and the values that contradict each other.
+//! Checkers are pure and incremental. After each event the simulator gives them node states, disk images and apply
+//! effects. They never read notes. A [`Violation`] names the property, the node and the conflicting values.
 //!
 //! * [`RaftChecks`]: the five safety properties of the Raft paper's Figure 3,
 //!   and what nodes believe against the oracle of `oracle`;

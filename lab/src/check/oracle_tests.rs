@@ -148,7 +148,7 @@ fn a_store_that_drops_a_committed_entry_is_found_and_a_lost_store_is_not() {
     assert_eq!(losing.crashed(NodeId(2), Stored::of(&image(0, &[]))), []);
 }
 
-/// PROTOCOLS.md: a quorum of each half, while the configuration of the entry's leader is joint.
+/// A quorum of each half, while the configuration of the entry's leader is joint.
 #[test]
 fn while_members_change_both_halves_must_hold_an_entry() {
     let mut oracle = Oracle::new(&VOTERS);

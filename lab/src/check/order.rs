@@ -1,4 +1,4 @@
-//! Is there an order of blocks in which each finds what it must find?
+//! The search for a valid order of blocks.
 //!
 //! The search of Wing and Gong, with Lowe's cache of configurations from which
 //! there is no order ("Testing for Linearizability", 2017). Three rules prune it:
@@ -182,7 +182,7 @@ impl<'a> Search<'a> {
             if block.found.is_some_and(|found| found != held.text) || !self.may_replace(held, leaves, block) {
                 continue;
             }
-            // Whoever writes what is there may give it a longer life.
+            // Writing the same value again may extend its lifetime.
             let is_found = block.found.is_some() && (block.leaves.is_none() || !self.has_log_time);
             let changes_nothing = leaves == held && (is_found || held.text == UNSEEN);
             if block.must && changes_nothing {
@@ -206,7 +206,7 @@ impl<'a> Search<'a> {
             choices.retain(|choice| self.leads_on(choice.block));
         }
         few::sort(&mut choices, |one, other| self.blocks[one.block].answered > self.blocks[other.block].answered);
-        // Whoever has a later log time waits for one that may never have happened.
+        // An operation with a later log time waits for one that may never have happened.
         if let Some(block) = self.in_the_way() {
             choices.insert(0, Choice { block, happens: false });
         }
@@ -247,7 +247,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Which texts can stand there after this block, by one after the other of those that were asked for before `end`.
+    /// The values that can follow this block, through any sequence of operations invoked before `end`.
     fn values_after(&self, block: usize, end: u64) -> Vec<bool> {
         let mut comes = vec![false; self.demand.len()];
         let come = |comes: &mut Vec<bool>, value: Option<Value>| {

@@ -37,7 +37,7 @@ pub const LINEARIZABILITY: &str = "Linearizability";
 /// After calm there is a leader, and requests commit.
 pub const LIVENESS: &str = "Liveness after calm";
 
-/// A run is judged for progress only where somebody asks for something after calm.
+/// The liveness check needs a client request after the faults end.
 pub const SOMEBODY_ASKS: &str = "Somebody asks after calm";
 
 /// All of them, in the order of this file.

@@ -1,4 +1,4 @@
-//! How large is the world that is explored?
+//! The bounds of the search.
 //!
 //! Everything that could go on for ever has a bound. What lies within all of
 //! them is explored to the last state; what lies beyond is not, and nothing is

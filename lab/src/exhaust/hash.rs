@@ -1,4 +1,4 @@
-//! How are states told apart, and found again, in little memory?
+//! State hashing and lookup.
 //!
 //! A state is known by 128 bits of a hash of its projection. Among a hundred
 //! million states the chance that two different ones share them is about one in

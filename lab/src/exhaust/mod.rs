@@ -1,16 +1,12 @@
-//! Is there any order of events, in a small enough world, that breaks a property?
+//! Exhaustive state search for small Raft clusters.
 //!
-//! Seeds sample; this enumerates. A search starts from a cluster with empty logs
-//! and takes every step that is possible: any timer fires, any message arrives
-//! or is lost, any disk finishes a write, any node crashes with any part of its
-//! unfinished writes, a client's command reaches any leader. It ends when all
-//! states within the bounds were seen, or with a shortest counterexample.
+//! A search starts from a cluster with empty logs and takes every step that is possible: any timer fires, any message
+//! arrives or is lost, any disk finishes a write, any node crashes with any part of its unfinished writes, a client's
+//! command reaches any leader. It ends when all states within the bounds were seen, or with a shortest counterexample.
 //!
-//! Why these worlds are built from the protocol's steps and not from clones of
-//! `crate::sim`'s world: time, queues, records and generators are most of what
-//! that world is, and none of it may be part of a state here. What is left are a
-//! node with its disk (`local`) and messages between nodes (`cluster`). A step of one
-//! is a number (`moves`).
+//! The search does not use `crate::sim`, because a state must not contain time, queues, records or generators. A state
+//! consists of nodes with their disks (`local`) and messages in flight (`cluster`). `moves` encodes each transition as
+//! a number.
 //!
 //! Left out: leases, check-quorum and pre-vote, which rest on time; reads,
 //! transfers, snapshots and changes of members. Messages are delivered once.

@@ -1,4 +1,4 @@
-//! How is one step of a small world written down, and what does it use up?
+//! The encoding of transitions, and their cost against the bounds.
 //!
 //! A move is a node and a happening as a number among few, so that its outcome
 //! is a look-up and a path through millions of worlds fits the memory. What

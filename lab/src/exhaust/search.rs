@@ -1,4 +1,4 @@
-//! Which worlds can be reached, and does a property break in one of them?
+//! The search over reachable states.
 //!
 //! Breadth first, level by level, so that the first violation has no shorter
 //! one. Of a state that was seen only its key and the state that it came from are

@@ -1,4 +1,4 @@
-//! How does a counterexample read?
+//! Counterexamples as text.
 //!
 //! One line a step: what happens to which node, what it becomes, and what it
 //! sends. An entry is written as its term, with the number of its command behind

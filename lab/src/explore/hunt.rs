@@ -1,4 +1,4 @@
-//! Which runs are likely to miss a rule that is switched off?
+//! Fault plans that are likely to expose a disabled rule.
 //!
 //! A guard is seldom alone: others mask its absence, and some need rare faults
 //! at the right moment. Each protocol says per rule what masks it (switched off too) and

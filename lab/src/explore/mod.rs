@@ -1,8 +1,7 @@
-//! What does one run of an exploration say, and which is the shortest that says it?
+//! Random exploration and shrinking of failed runs.
 //!
-//! Pure functions of a scenario: the threads, the progress bar and the sweep
-//! over seeds belong to the command line. Read `one_seed`, then `shrink`;
-//! `hunt` says which runs are likely to miss a rule that is switched off.
+//! These are pure functions of a scenario. The command line owns the threads and the loop over seeds. Read `one_seed`,
+//! then `shrink`. `hunt` chooses faults that are likely to expose a disabled rule.
 
 pub mod hunt;
 mod one_seed;

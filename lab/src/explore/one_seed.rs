@@ -1,4 +1,4 @@
-//! What does one run say?
+//! Running and checking one seed.
 //!
 //! The world checks the protocol's properties after every event; what needs the whole
 //! run is checked here: progress once the calm has lasted long enough, and an

@@ -1,4 +1,4 @@
-//! What does the laboratory know about each protocol?
+//! The protocol-specific parts of the laboratory.
 //!
 //! One folder for each protocol of [`with_protocols!`](quorumscope_core::with_protocols).
 

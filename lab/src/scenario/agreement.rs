@@ -1,4 +1,4 @@
-//! Who is counted where all nodes are to agree, and do they?
+//! Expectations that compare all members.
 //!
 //! Counted are the live and honest members: where nodes may lie, who votes in the
 //! newest epoch that an honest node has begun, as the clients' directory says; in

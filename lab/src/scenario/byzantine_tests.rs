@@ -162,7 +162,7 @@ fn clients_of_nodes_that_may_lie_read_through_the_log() {
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }
 
-/// PROTOCOLS, "Hybrid", 7: "every entry with commit evidence keeps its index and hash in every later instance". Agreement
+/// docs/hybrid.md, 7: every entry with commit evidence keeps its index and hash in every later instance. Agreement
 /// is by index across the phases, whoever has decided first, so a checker that finds nothing says just that.
 #[test]
 fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {

@@ -1,4 +1,4 @@
-//! How does a scenario say what is wrong with it?
+//! Scenario errors.
 //!
 //! One clear line: where, what, and the nearest name that would have been right.
 

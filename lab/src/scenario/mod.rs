@@ -1,9 +1,8 @@
-//! How is a run written down, so that a lesson, a test, a bug report and a link say the same thing?
+//! Scenarios: one description of a run for lessons, tests, bug reports and links.
 //!
-//! A [`Scenario`] is plain data with a canonical TOML form. A [`Run`] carries it
-//! out over a [`Simulation`](crate::sim::Simulation): steps at their times,
-//! expectations at theirs, commands by hand appended as further steps. Faults
-//! that a profile draws are steps like others. Read `document` first, then `run`.
+//! A [`Scenario`] is plain data with a canonical TOML form. A [`Run`] executes it on a
+//! [`Simulation`](crate::sim::Simulation). Interactive commands and generated faults become ordinary steps. Read
+//! `document` first, then `run`.
 
 mod act;
 mod agreement;
@@ -61,10 +60,10 @@ use crate::protocols::Settings;
 pub use crate::protocols::is_kind;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
 
-/// How long a sync takes where the scenario says nothing: a solid-state disk.
+/// The default sync latency, that of a solid-state disk.
 const DEFAULT_DISK: (Span, Span) = (Span(500), Span(2_000));
 
-/// When a run ends that does not say when.
+/// The default end of a run.
 const DEFAULT_UNTIL: Time = Time(10_000_000);
 
 impl Scenario {

@@ -29,7 +29,7 @@ use crate::sim::{CommandError, Passing, Setup, SetupError, Simulation};
 use calm::{calm, disturbs};
 use waiting::{Waiting, listens};
 
-/// A scenario that is being carried out.
+/// A running scenario.
 #[derive(Clone)]
 pub struct Run {
     scenario: Arc<Scenario>,
@@ -49,7 +49,7 @@ pub struct Run {
     ended: bool,
 }
 
-/// A pattern that also means messages that leave later.
+/// A pattern that also matches future messages.
 #[derive(Clone)]
 struct Lasting {
     command: act::MessageCommand,
@@ -109,7 +109,7 @@ impl Run {
         &self.simulation
     }
 
-    /// The scenario, with what was done by hand.
+    /// The scenario, including interactive commands.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {
         &self.scenario
@@ -121,7 +121,7 @@ impl Run {
         select::leader(&self.simulation)
     }
 
-    /// What became of the expectations so far.
+    /// The results of the expectations so far.
     #[must_use]
     pub fn expectations(&self) -> &[ExpectationResult] {
         self.judge.results()
@@ -157,13 +157,13 @@ impl Run {
         self.ended && self.error.is_none() && self.expectations().iter().all(|result| result.held == Some(true))
     }
 
-    /// Makes records, or makes none: the run and its digest are the same.
+    /// Switches recording on or off. This changes neither the run nor its digest.
     pub fn set_recording(&mut self, on: bool) {
         self.simulation.set_recording(on);
     }
 
-    /// Skips steps that cannot be carried out, instead of ending there: where a run was changed by hand, or has another
-    /// seed than its scenario was written for, a step may mean a leader that is not there.
+    /// Skips steps that fail instead of ending the run. After an interactive change or with another seed, a step may
+    /// refer to a leader that does not exist.
     pub fn set_forgiving(&mut self, on: bool) {
         self.forgiving = on;
     }
@@ -191,7 +191,7 @@ impl Run {
         Some(next.map_or(self.scenario.until, |at| at.min(self.scenario.until)))
     }
 
-    /// Lets one thing happen: one event, one step, or the end. False where nothing is left.
+    /// Advances by one event, one step, or the end. Returns false if the run is over.
     pub fn step(&mut self) -> bool {
         if self.finished() {
             return false;
@@ -225,7 +225,7 @@ impl Run {
         step.at < event || (step.at == event && step.after.is_some_and(|after| self.simulation.events() >= after))
     }
 
-    /// Lets everything up to `until` happen, and time reach it; at the scenario's end the run ends.
+    /// Runs until `until`, or until the scenario ends.
     pub fn run_until(&mut self, until: Time) {
         self.run_unwatched(until);
         while self.next_at().is_some_and(|at| at <= until) {
@@ -251,12 +251,12 @@ impl Run {
         self.simulation.run_events(step.into_iter().chain(judged).fold(limit, Time::min));
     }
 
-    /// Lets everything happen.
+    /// Runs to the end.
     pub fn run_to_end(&mut self) {
         self.run_until(self.scenario.until);
     }
 
-    /// Carries out a command by hand, now, and writes it into the scenario as a step.
+    /// Executes an interactive command now and adds it to the scenario as a step.
     ///
     /// # Errors
     /// A command that cannot be carried out changes nothing and says why.

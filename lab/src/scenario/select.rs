@@ -1,4 +1,4 @@
-//! Whom does a selector mean at this moment?
+//! Resolution of node selectors.
 //!
 //! Words are resolved when a step runs, against the world as it is then. A word
 //! that matches no node is an error of the run that says so.

@@ -1,4 +1,4 @@
-//! How is an expectation told to people who do not write scenarios?
+//! Expectations as sentences.
 //!
 //! As a sentence without quotes, brackets and field names. What a scenario file
 //! says of it is in `file`, whether it holds is found in `facts`.

@@ -1,4 +1,4 @@
-//! What does a client know, and what may it believe?
+//! The state of a simulated client.
 //!
 //! A client opens a session, then asks for one operation after the other
 //! (workload) or as many as a person asks for (by hand). It retries the same

@@ -1,4 +1,4 @@
-//! What does a node's own clock read, and when will it read something?
+//! Simulated clocks with skew and drift.
 //!
 //! A node never sees global time. Its monotonic clock runs at its own rate from
 //! its last setting; its wall clock runs with it. Integer arithmetic only, so

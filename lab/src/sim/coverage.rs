@@ -132,7 +132,7 @@ counters! {
     leaders_removed = "leaders removed",
     /// Joint configurations.
     joint = "joint configurations",
-    /// Nodes that were no voters at first and got a vote after somebody had lost its store.
+    /// Spare nodes that became voters after a node lost its store.
     replaced = "nodes replaced",
     /// Snapshots that nodes made of their own state.
     snapshots_taken = "snapshots taken",

@@ -1,4 +1,4 @@
-//! Who votes now, where voters change and nodes may lie?
+//! The current voters of a Byzantine protocol.
 //!
 //! Clients ask a directory: a list that the operator keeps, which nobody can
 //! lie about. Here it follows the first honest node that begins an epoch. Equal

@@ -1,4 +1,4 @@
-//! How does an input become effects, and an effect something that happened?
+//! The simulator's executor.
 //!
 //! The executor's part of the contract in `core::protocol`: sends wait for
 //! their write, writes complete in order, entries are applied from the node's
@@ -450,7 +450,7 @@ impl<P: Subject> World<P> {
         self.record_status(index, first);
     }
 
-    /// Records the status where it changed; computed only while somebody listens.
+    /// Records the status if it changed and recording is on.
     fn record_status(&mut self, index: usize, first: RecordId) {
         if !self.recorder.is_on() {
             return self.recorder.skip();

@@ -99,7 +99,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A message of a peer, for whoever is meant in this node.
+    /// Delivers a peer's message to the node or its twin.
     pub(super) fn receive_peer(
         &mut self,
         index: usize,
@@ -178,7 +178,7 @@ impl<P: Subject> World<P> {
         lie.map_or(outcome, |lie| Outcome::Replied(Box::new(lie)))
     }
 
-    /// A client's request: a twin's second copy hears it too, and whoever censors the client hears nothing.
+    /// Delivers a client's request. A twin's second copy receives it too. A node that censors the client ignores it.
     pub(super) fn request_of(&mut self, index: usize, client: ClientId) -> bool {
         let takes = |liar: &mut Liar<P>, _: &P::Config, done: &mut dyn FnMut(Trick)| {
             let takes = liar.takes(client);

@@ -1,10 +1,9 @@
-//! How does one simulated run work, from outside?
+//! The deterministic simulator.
 //!
-//! A [`Simulation`] is a cluster with its clients in virtual time: one queue of
-//! events, a network and disks with faults, clocks of their own for all nodes,
-//! and one seed that decides every draw. The same setup and the same commands
-//! give the same run, recorded or not, natively and in wasm. Cloning one forks
-//! it. No I/O, no threads, no clocks. Read `world` next.
+//! A [`Simulation`] is a cluster with its clients in virtual time: one queue of events, a network and disks with
+//! faults, a clock for each node, and one seed that decides every random choice. The same setup and the same commands
+//! give the same run, recorded or not, natively and in wasm. Cloning one forks it. No I/O, no threads, no clocks. Read
+//! `world` next.
 
 mod any_subject;
 mod client;
@@ -86,13 +85,13 @@ enum Inner {
 pub struct NodeFace<'a> {
     /// Whether it reacts.
     pub liveness: Liveness,
-    /// Whether it lies: what it holds says nothing.
+    /// Whether it is Byzantine.
     pub lies: bool,
     /// How often it has started.
     pub incarnation: Incarnation,
     /// Whether its store was lost: it has forgotten what it promised.
     pub new_disk: bool,
-    /// What an observer may know; the default while it is down.
+    /// Its status; the default while it is down.
     pub status: NodeStatus,
     /// Its log in memory; `None` while it is down.
     pub log: Option<&'a Log>,
@@ -136,7 +135,7 @@ macro_rules! world {
 }
 
 impl Simulation {
-    /// A run at time 0. It records until it is told not to.
+    /// Creates a run at time 0, with recording on.
     ///
     /// # Errors
     /// The first thing in the setup that cannot run.
@@ -164,14 +163,13 @@ impl Simulation {
         }
     }
 
-    /// Makes records, or makes none; the run and its digest are the same. Records that were not taken are dropped
-    /// when it is switched off.
+    /// Switches recording on or off. This changes neither the run nor its digest. Switching off drops pending records.
     pub fn set_recording(&mut self, on: bool) {
         world!(mut self, world => world.recorder.set(on));
     }
 
-    /// Lets the checkers look, or not; they look until they are told not to. What they did not see they cannot
-    /// judge later, so it is switched off before the first step or not at all.
+    /// Switches the checkers on (the default) or off. Call this before the first step, because checkers must see every
+    /// event.
     pub fn set_checking(&mut self, on: bool) {
         world!(mut self, world => world.checking = on);
     }
@@ -194,7 +192,7 @@ impl Simulation {
         world!(self, world => world.next_event_at())
     }
 
-    /// Lets exactly one event happen; false where none is to come.
+    /// Processes one event. Returns false if none is left.
     pub fn step(&mut self) -> bool {
         world!(mut self, world => world.step())
     }
@@ -204,7 +202,7 @@ impl Simulation {
         world!(mut self, world => world.run_events(limit));
     }
 
-    /// Lets every event up to `until` happen, and time reach it.
+    /// Processes all events up to `until` and advances the time to it.
     pub fn run_until(&mut self, until: Time) {
         world!(mut self, world => world.run_until(until));
     }
@@ -291,19 +289,20 @@ impl Simulation {
         world!(self, world => &world.decided)
     }
 
-    /// The entry that the oracle counts as committed at `index`, whoever holds it still.
+    /// The entry that the oracle counts as committed at `index`, even if no node still holds it.
     #[must_use]
     pub fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
         world!(self, world => world.checks.decided_entry(index))
     }
 
-    /// The faults that stand now.
+    /// The faults that are active now.
     #[must_use]
     pub fn standing(&self) -> Standing {
         world!(self, world => world.standing())
     }
 
-    /// Who votes, as the clients' directory says; `None` where nodes believe each other and configurations stand in logs.
+    /// The voters in the clients' directory. `None` for crash-tolerant protocols, which keep the configuration in the
+    /// log.
     #[must_use]
     pub fn directory(&self) -> Option<&[NodeId]> {
         world!(self, world => world.trust.as_ref().map(|_| world.voters()))

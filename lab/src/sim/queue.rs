@@ -1,4 +1,4 @@
-//! What happens next?
+//! The event queue.
 //!
 //! One queue for the whole world, ordered by time and then by the order in
 //! which events were put in, so that two events of one instant never depend on

@@ -1,4 +1,4 @@
-//! How are records numbered when nobody records?
+//! Numbering and collection of records.
 //!
 //! Every record takes a number whether or not it is kept: a message is named by
 //! the record that sent it, and a command that names a message must mean the
@@ -18,7 +18,7 @@ pub(crate) struct Stamp {
     pub(crate) node: Option<(NodeId, Mono)>,
 }
 
-/// Numbers records, and keeps them where somebody listens.
+/// Numbers records, and stores them if recording is on.
 #[derive(Clone, Debug)]
 pub(crate) struct Recorder {
     on: bool,

@@ -1,4 +1,4 @@
-//! How do clients ask, wait, retry and make up their minds?
+//! Client requests, retries and outcomes.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -119,7 +119,7 @@ impl<P: Subject> World<P> {
         (tag::ASKED, id, request).hash(&mut self.chain);
         let Some(open) = client.request(request) else { return };
         if open.waits == Waits::Answer && P::asks(&self.config) != Asks::Believed {
-            // All are asked now; whoever leads is learned from their replies.
+            // The client now asks all nodes and learns the leader from their replies.
             open.refused_so_far = false;
         } else if open.waits == Waits::Answer {
             open.refused_so_far = false;

@@ -1,4 +1,4 @@
-//! What would a view of this world show, straight from its state?
+//! A view computed directly from the simulator's state.
 //!
 //! Nothing is shown from here: views are folds of records. This is the other
 //! side of the test that the fold says the truth.

@@ -1,9 +1,7 @@
 //! Which faults have not ended yet?
 //!
-//! What the protocols' papers mean by a network that works again: messages get
-//! through, in time, and whoever was to return is up. A shrunken run shows that
-//! a cluster makes no progress in calm only where no more of these stand than
-//! stood before it was shrunk.
+//! Liveness assumes that messages arrive in time and that crashed nodes have restarted. A shrunken run shows a liveness
+//! failure only if it leaves no more faults active than the original run.
 
 use quorumscope_core::types::Span;
 

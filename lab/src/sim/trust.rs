@@ -1,4 +1,4 @@
-//! How do clients and nodes deal with each other where nodes may lie?
+//! Signed requests and replies in Byzantine runs.
 //!
 //! Clients sign what they ask, ask every node once the first one has kept them
 //! waiting, and believe f+1 equal replies (PBFT §4.1); which nodes these are, says `epochs`. The executor verifies

@@ -1,4 +1,4 @@
-//! What does a client ask for by itself?
+//! Generated client workloads.
 //!
 //! One command after the other, drawn for the machine of the run, so that most
 //! of them can be carried out and each kind of refusal is met: names are few,
@@ -102,7 +102,7 @@ impl Client {
         let version = match answer {
             Answer::Value(_) => made,
             Answer::Refused(Refusal::Version(version)) => *version,
-            // Somebody else made the case: its version is tried from there on.
+            // Another client created the case: continue from its version.
             Answer::Refused(Refusal::Taken) => self.versions.get(name).copied().unwrap_or(1),
             Answer::Refused(
                 Refusal::Unknown | Refusal::Epoch(_) | Refusal::InUse | Refusal::Quarantined | Refusal::Full(_),

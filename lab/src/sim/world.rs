@@ -1,4 +1,4 @@
-//! How does virtual time pass?
+//! The simulator's state and event loop.
 //!
 //! One queue, one event at a time: take it, build the protocol's input, step,
 //! execute the effects in order. An idle node costs nothing: each node has one

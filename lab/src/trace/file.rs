@@ -1,4 +1,4 @@
-//! How does a trace become a file, and how is a file believed?
+//! Writing, reading and validating trace files.
 //!
 //! JSON lines: a versioned header, then one record a line. Writing and reading
 //! go line by line, without I/O: a writer returns lines, a reader takes them.

@@ -1,4 +1,4 @@
-//! What does a cluster that stands still lack?
+//! Why a stalled cluster cannot commit.
 //!
 //! A decision takes a quorum of voters that hear each other. Where no such quorum
 //! is there, this says who cannot take part, and why: nobody is elected then, and

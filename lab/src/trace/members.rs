@@ -1,4 +1,4 @@
-//! Who belongs to the cluster at the cursor, and who has a say?
+//! The membership at the cursor.
 //!
 //! A configuration acts at a node as soon as it stands in its log (Raft paper
 //! §6), so that nodes may hold different ones for a moment. What is drawn for

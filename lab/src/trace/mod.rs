@@ -1,4 +1,4 @@
-//! Records as something to look at: views, a timeline with seek, the words for events, trace files.
+//! Views, timelines, event descriptions and trace files, all computed from records.
 
 pub(crate) mod describe;
 pub mod face;

@@ -1,4 +1,4 @@
-//! What stands in a node's state machine at the cursor?
+//! The contents of a node's state machine at the cursor.
 //!
 //! Records carry entries and a digest of the state, never the state itself: it
 //! is put together by applying again what the node has applied, and shown only

@@ -1,4 +1,4 @@
-//! How does one move freely in time?
+//! The timeline: seeking within a recorded run.
 //!
 //! A timeline holds records, and every so often a whole view (a keyframe): the
 //! view at any position is the keyframe before it with a few records folded.

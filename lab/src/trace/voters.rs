@@ -1,4 +1,4 @@
-//! Who came to vote in a run, and did more of them lie than may?
+//! Voter changes, and whether the liars exceed f.
 //!
 //! For reports: each change of voters with how many liars
 //! they bear, and the moment from which more lie than that. Only the records

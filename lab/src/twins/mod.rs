@@ -1,17 +1,12 @@
-//! What do two copies of one node bring about, however the network is split?
+//! Twins: Byzantine scenarios from two copies of one node.
 //!
-//! Bano and others, "Twins: BFT Systems Made Robust" (2021): one of the nodes is
-//! there twice, under one key, and each copy is honest by itself. For every view
-//! the copies are parted into two sets that do not hear each other. A scenario
-//! says who has the twin, and how the copies are parted in each of the first
-//! views; after that everybody hears everybody. Scenarios are enumerated: all
-//! of them where there are few enough, else as many as were asked for, drawn
-//! from a seed. Whoever leads a view is settled by the protocol, so that the
-//! choice of the twin is the choice of the views that it leads.
+//! After Bano and others, "Twins: BFT Systems Made Robust" (2021). One node runs as two honest copies with the same
+//! key. A scenario chooses that node and a two-way partition for each of the first views. Then the network heals. The
+//! search enumerates all scenarios, or samples them from a seed if there are too many. The protocol assigns leaders, so
+//! the choice of the twin decides which views it leads.
 //!
-//! What twins cannot do is told by what they are: a copy says nothing that the
-//! honest protocol would not say. Certificates that do not hold, and new views that do not follow, are
-//! tricks of `adversary`.
+//! A twin sends only messages that the honest protocol could send. `adversary` covers forged certificates and invalid
+//! new views.
 //!
 //! Read `world` for how one scenario is carried out.
 

@@ -1,9 +1,7 @@
-//! How is each effect carried out?
+//! Execution of effects.
 //!
-//! The executor gives the protocol one input, executes what it answers in order,
-//! and reports an application back, until nothing follows any more. A send waits
-//! for its write; a broken invariant ends the node. Read `executor` for where
-//! the inputs come from.
+//! The executor steps the protocol, executes the effects in order, and reports applied entries back. It repeats this
+//! until no effects remain.
 
 use std::sync::Arc;
 

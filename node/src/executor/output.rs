@@ -1,7 +1,7 @@
-//! What does an executor hand over?
+//! The executor's output.
 //!
-//! After a step: what happened, what to write, what to send, and at times a state
-//! to make a snapshot of. To its owner: a report. Read `node` for who takes it.
+//! A step yields records, writes, messages, and sometimes a state to snapshot. The node's owner can also request a
+//! report.
 
 use std::sync::Arc;
 

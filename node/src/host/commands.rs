@@ -1,9 +1,7 @@
-//! What does a command mean on a real machine?
+//! Commands on a live cluster.
 //!
-//! A crash kills a node's task, a restart starts it anew from its store, a cut is
-//! told to the relay, and what a client proposes is the client's to ask. What only
-//! a simulation can do is refused, and so is what does not fit a node's state,
-//! each with the reason. Read `records` next: what the host says of it.
+//! A crash kills the node's task. A restart recovers the node from its store. The relay cuts links, and the client
+//! submits proposals. The host refuses, with a reason, commands that need a simulation or do not fit the node's state.
 
 use std::collections::BTreeMap;
 

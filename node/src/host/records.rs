@@ -1,8 +1,7 @@
-//! What does the host say to the room?
+//! The records that the host publishes.
 //!
-//! What no node can record: crashes, cuts, the client's questions and what it is
-//! told, and the state of nodes that are down. Records go before the frames that
-//! follow from them, and are kept within a bound while there is no connection.
+//! They cover crashes, cut links, client operations and the state of crashed nodes. The host sends a record before the
+//! frames that it causes. It buffers a bounded number while disconnected.
 
 use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};

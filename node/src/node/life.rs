@@ -1,9 +1,7 @@
-//! What does a node do between its start and its end?
+//! The node's event loop.
 //!
-//! The loop: it waits for its owner, its connection, its store and its clock,
-//! tells the executor, and does what that one asks for: publish, begin the
-//! writes, send, in this order. What waits for a connection or for a paused node
-//! to go on is bounded. Read `executor` for what happens in between.
+//! The loop waits for the owner, the connection, the store and the clock, and passes each event to the executor. Then
+//! it publishes records, starts writes and sends messages, in this order. All its buffers are bounded.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -132,7 +130,7 @@ impl<H: Hooks> Life<H> {
         self.paused || (!leads || Instant::now() >= until) && self.durable >= self.begun
     }
 
-    /// Hands leadership over where it leads and somebody can take it.
+    /// Transfers leadership if this node leads and has a successor.
     fn begin_to_stop(&mut self) {
         self.stops = Some(Instant::now() + self.patience);
         match self.executor.heir().filter(|_| !self.paused) {
@@ -153,7 +151,7 @@ impl<H: Hooks> Life<H> {
             tokio::select! {
                 control = controls.recv() => match control {
                     Some(Control::Report(ask)) => drop(ask.send(self.executor.report())),
-                    // Whoever asked may have gone.
+                    // The caller may have gone.
                     Some(Control::Propose(_, asker)) => drop(asker.send(Err(over.clone()))),
                     Some(
                         Control::SetPaused(_)
@@ -190,14 +188,14 @@ impl<H: Hooks> Life<H> {
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.paused => {}
             Control::Propose(proposal, asker) => {
                 let taken = self.pending.begin(&proposal, asker);
-                // A paused node hears nothing: whoever asked waits in vain.
+                // A paused node ignores the request, so the caller gets no answer.
                 if taken && !self.paused {
                     self.executor.on_proposal(proposal);
                 }
             }
             Control::Timeout => self.executor.on_timeout_asked(),
             Control::Snapshot => self.executor.on_snapshot_asked(),
-            // Whoever asked may have gone.
+            // The caller may have gone.
             Control::Transfer(to, ask) => {
                 let _ = ask.send(self.executor.on_transfer_asked(to));
             }
@@ -256,7 +254,7 @@ impl<H: Hooks> Life<H> {
         match frame {
             Frame::Peer(envelope) => match decode_message(&envelope.message) {
                 Ok(AnyMessage::Raft(message)) => self.executor.on_message(envelope.from, envelope.id, message),
-                // Whoever sends such bytes is not of our version, or of another protocol; to ours the message is lost.
+                // The sender runs another version or protocol. Treat the message as lost.
                 Ok(AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) | AnyMessage::Paxos(_))
                 | Err(_) => self.executor.on_returned(envelope.id, DropReason::Loss),
             },

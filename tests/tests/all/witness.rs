@@ -161,18 +161,20 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn every_mistake_of_others_names_a_rule_or_a_test_that_there_is() {
-    let text = list_of_rules();
-    let mut core = Vec::new();
-    sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core/src"), &mut core);
-    let rows = section(&text, "## Mistakes that others have made where nodes may lie");
-    assert!(rows.len() > 20, "{} rows", rows.len());
+fn every_known_trap_names_an_existing_rule_or_test() {
+    let text = include_str!("../../../docs/traps.md");
+    let mut code = Vec::new();
+    for folder in ["../core/src", "../node/src"] {
+        sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(folder), &mut code);
+    }
+    let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| section(text, heading)).concat();
+    assert!(rows.len() > 50, "{} rows", rows.len());
     for cells in rows {
-        let [_, mistake, guards, _] = cells.as_slice() else { panic!("two cells: {cells:?}") };
+        let [_, _, mistake, guards, _] = cells.as_slice() else { panic!("three cells: {cells:?}") };
         for guard in guards.split(", ") {
             let name = guard.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')).expect("a name in backticks");
             let begins = [format!("fn {name}("), format!("fn {name}<")];
-            let is_test = || core.iter().any(|source| begins.iter().any(|begin| source.contains(begin)));
+            let is_test = || code.iter().any(|source| begins.iter().any(|begin| source.contains(begin)));
             assert!(Rule::named(name).is_some() || is_test(), "{mistake}: there is no {name}");
         }
     }

@@ -21,10 +21,10 @@ use crate::words::{self, act, hints, inspect, lanes, share};
 /// A passing line stays this long, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
 
-/// So soon is looked again, in milliseconds, whether somebody is still at it.
+/// The delay, in milliseconds, before checking again whether a notice is in use.
 const AGAIN_MS: i32 = 1_500;
 
-/// A passing line that somebody is at.
+/// Selects a notice that is hovered or focused.
 const IN_USE: &str = ".notice:hover, .notice:focus-within";
 
 impl App {

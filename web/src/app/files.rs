@@ -18,7 +18,7 @@ fn said(text: String, bad: bool) -> Action {
 pub(super) type Turn = (u32, u32);
 
 impl App {
-    /// Reads a trace that somebody has handed over.
+    /// Reads a trace file that the user has supplied.
     pub(super) fn read_file(&mut self, context: &Context<Self>, file: File) {
         if !self.model.offers.past {
             return self.say(notice::FILE_BESIDE_LIVE.into(), true);

@@ -1,4 +1,4 @@
-//! Where is the focus for somebody who uses the page by keys alone?
+//! Focus management for keyboard users.
 //!
 //! Words that explain themselves and entries of logs come by the dozen. All
 //! words of a region are one stop of the Tab key, and so are the entries of one

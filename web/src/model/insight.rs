@@ -246,7 +246,7 @@ fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<I
     marks.filter_map(|mark| timeline.record(mark.position.checked_sub(1)?))
 }
 
-/// How a node lies: what it was told last counts, and whoever lies once does so for good.
+/// A node's current tricks. The latest command counts, and a liar never becomes honest again.
 fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
     let mut told: Option<Lies> = None;
     for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {

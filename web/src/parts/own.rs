@@ -1,8 +1,6 @@
 //! How does a run of one's own begin?
 //!
-//! A protocol, a machine, how many vote and how many are spare; a profile where
-//! there are some. The rest is what a scenario without settings has; whoever
-//! wants more writes a scenario file.
+//! The user chooses protocol, state machine, voters, spare nodes and profile. Other settings need a scenario file.
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocols::raft::Profile;

@@ -88,7 +88,7 @@ pub enum Answer {
     },
     /// How the scenario's expectations stand at the end of what is known.
     Expectations(Vec<Expectation>),
-    /// How the choices of a question stand there.
+    /// The state of a question's choices at that point.
     Choices(Vec<Expectation>),
     /// The run is over: there will be no more records.
     Finished {

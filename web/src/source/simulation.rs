@@ -107,7 +107,7 @@ impl Engine {
                 }
                 out(Answer::Acted { at, scenario: self.text(&run) });
                 out(Answer::Records { records: run.take_records(), known: at });
-                // Older copies do not know this step: whoever goes back to a later moment starts from here.
+                // Older keyframes lack this step, so a seek to a later moment must start here.
                 self.keyframes.push_back(run.clone());
                 self.run = Some(run);
             }

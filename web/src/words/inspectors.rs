@@ -288,7 +288,7 @@ pub mod insight {
     pub const HAPPENED: &str = "What happened?";
     /// The last lines.
     pub const LINES: &str = "What just happened";
-    /// Somebody else leads.
+    /// The question about a change of leader.
     pub const LEADER_CHANGED: &str = "Why did the leader change?";
     /// Nothing is worth a line.
     pub const QUIET: &str = "Only heartbeats.";

@@ -36,7 +36,7 @@ pub fn left_out(count: u64) -> String {
     format!("{count} more messages are not drawn: show less time (]).")
 }
 
-/// What a node does, where there is room for little: whoever stands by or is retired has no vote, that is what it means.
+/// A short label for a node's role. Spare and retired nodes show as having no vote.
 #[must_use]
 pub fn short(standing: &str) -> String {
     standing.replace(", no vote", "")

@@ -302,7 +302,7 @@ pub mod hints {
         )
     }
 
-    /// A voter is down for good, perhaps, and somebody stands by.
+    /// A voter is down, and a spare node is available.
     #[must_use]
     pub fn down_and_spare(down: NodeId, spare: NodeId) -> String {
         format!(

@@ -1,4 +1,4 @@
-//! Which signatures hold?
+//! Signature verification by the rules of ZIP 215.
 //!
 //! Those of ZIP 215. Of a key `A`, a signature `(R, s)` and a message `M`, with
 //! `k = SHA-512(R ‖ A ‖ M)`: `A` and `R` decode, in any encoding; `s` is below

@@ -1,4 +1,4 @@
-//! What does a client write into a log entry, and what does it hear?
+//! The encoding of session commands and answers.
 //!
 //! The payload of a command entry and the answer to it, as values and as bytes.
 //! What a leader and an edge look at without applying it is read here as well.

@@ -1,4 +1,4 @@
-//! What stands behind sessions and machine in a snapshot?
+//! The trailer of a snapshot, after sessions and machine state.
 //!
 //! Nothing, in most: then the bytes end there. Otherwise the ranges that a part
 //! holds, and behind them, where anybody was convicted, whether these ranges

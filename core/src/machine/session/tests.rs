@@ -40,7 +40,7 @@ fn a_retry_is_answered_from_memory_and_not_executed() {
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
-/// TRAPS: `number ≤ last → duplicate` swallows a lost or reordered command under pipelining.
+/// Trap: `number ≤ last → duplicate` swallows a lost or reordered command under pipelining.
 #[test]
 fn pipelined_commands_may_arrive_out_of_order_and_none_is_swallowed() {
     for rule_on in [true, false] {
@@ -62,7 +62,7 @@ fn an_acknowledged_number_is_forgotten_and_never_executed_again() {
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
-/// TRAPS: a snapshot whose session table is older than its index.
+/// Trap: a snapshot whose session table is older than its index.
 #[test]
 fn a_replica_that_starts_from_a_snapshot_knows_what_was_applied_before_it() {
     for carried in [true, false] {
@@ -95,7 +95,7 @@ fn without_a_session_nothing_is_executed() {
     assert_eq!(sessions.machine().get("x"), None);
 }
 
-/// TRAPS: a session expires on one replica only.
+/// Trap: a session expires on one replica only.
 #[test]
 fn an_unused_session_expires_at_an_entry_and_its_command_is_not_executed() {
     let mut sessions = opened().with_idle_limit(Span(100));

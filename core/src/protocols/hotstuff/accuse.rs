@@ -1,4 +1,4 @@
-//! What does a replica do about those who lie?
+//! Detection and accusation of Byzantine replicas.
 //!
 //! It listens to what it has verified, and what convicts a node is passed on and
 //! ordered like a request ([`evidence`](crate::replica::evidence)): each replica that holds it

@@ -1,4 +1,4 @@
-//! How does a replica forget what everybody could prove again?
+//! Checkpoints and pruning of blocks.
 //!
 //! After every so many blocks with entries each replica makes a snapshot of its
 //! state right there, signs what it is and tells all (PBFT §4.3; HotStuff leaves

@@ -1,4 +1,4 @@
-//! When is a block committed, and what becomes of it?
+//! The commit rule and execution.
 //!
 //! A block is committed once it, its child and its grandchild are certified and
 //! their views follow each other (§5: "three-chain", with direct parents). Its
@@ -7,7 +7,7 @@
 //! clients for itself.
 //!
 //! Without the consecutive views a quorum may be locked below the block while
-//! another branch is certified in between (TRAPS: commit without consecutive
+//! another branch is certified in between (trap: commit without consecutive
 //! views).
 
 use std::sync::Arc;

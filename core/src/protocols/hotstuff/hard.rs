@@ -1,4 +1,4 @@
-//! What must a replica not forget?
+//! Durable state.
 //!
 //! Its promises, its highest certificate, what it has committed, and the blocks
 //! since the last stable checkpoint: of a certified block a quorum holds copies

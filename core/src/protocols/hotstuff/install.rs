@@ -1,4 +1,4 @@
-//! How does a replica catch up where the blocks that it lacks are gone?
+//! State transfer, for a replica whose missing blocks are pruned.
 //!
 //! A node that is asked for blocks that it has no longer answers with the proof of
 //! its checkpoint. The snapshot is fetched in parts (`replica::transfer`), written,

@@ -1,4 +1,4 @@
-//! How does one instance begin with a state that another one has left, and how does it end?
+//! The start and end of an instance.
 //!
 //! **The end.** The voters stay the same within an instance. The first block in
 //! order that changes them is the last one that is executed: what is ordered after it is

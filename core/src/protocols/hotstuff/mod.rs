@@ -1,16 +1,14 @@
-//! How do a few replicas agree on one log although some of them lie, with few messages?
+//! HotStuff: Byzantine consensus with a linear number of messages.
 //!
 //! Chained HotStuff (Yin, Malkhi, Reiter, Golan Gueta and Abraham, "HotStuff: BFT
 //! Consensus with Linearity and Responsiveness", PODC '19, §4–§6), with the
 //! timeout certificates of DiemBFT v4 as its pacemaker.
 //!
-//! Time is cut into *views*, each with one *leader*, in turn. It proposes a
-//! *block* that follows the highest certified one; replicas vote to it, and the
-//! votes of a quorum are a *certificate*, which the leader of the next view needs
-//! for its own block. A certificate of a block is thus the second phase of its
-//! parent and the third of its grandparent: a block is *committed* once it, its
-//! child and its grandchild are certified in three consecutive views. A view that
-//! brings nothing in time is given up by a quorum's *timeouts*.
+//! Time is divided into *views*, each with one *leader*, in turn. It proposes a *block* that follows the highest
+//! certified one; replicas vote to it, and the votes of a quorum are a *certificate*, which the leader of the next view
+//! needs for its own block. A certificate of a block is thus the second phase of its parent and the third of its
+//! grandparent: a block is *committed* once it, its child and its grandchild are certified in three consecutive views.
+//! If a view makes no progress, *timeouts* from a quorum end it.
 //!
 //! Without faults a decision takes 2(n−1)+1 messages: the proposal, the votes to
 //! the leader of their own view, the certificate to the next leader. A timeout

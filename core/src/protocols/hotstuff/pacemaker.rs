@@ -1,4 +1,4 @@
-//! How do views end that bring nothing?
+//! The pacemaker: timeouts and view changes.
 //!
 //! By timeout certificates (DiemBFT v4, "Pacemaker"). A replica that waits for something
 //! gives its view up when its timer runs out, says so to all, and does not vote
@@ -9,11 +9,11 @@
 //! Each timeout carries the highest certificate and the last vote of its sender.
 //! The next leader extends the highest certificate that a quorum has; and where
 //! a leader got a quorum to vote and fell silent, it completes the certificate
-//! that was lost (TRAPS: with one silent leader of four nothing ever commits).
+//! that was lost (trap: with one silent leader of four nothing ever commits).
 //!
 //! The timer doubles with each view that is given up, starts anew with each
 //! commit, and is capped: an attacker that makes its own views fail delays the
-//! others by so much and no more (TRAPS: a pacemaker that can be held back). It
+//! others by so much and no more (trap: a pacemaker that can be held back). It
 //! runs only while something is wanted. Nobody can reset it but a quorum.
 //!
 //! A leader whose disk hangs is replaced like one that has crashed: it proposes

@@ -1,4 +1,4 @@
-//! What may an observer know of a replica?
+//! A replica's observable status.
 
 use serde::{Deserialize, Serialize};
 

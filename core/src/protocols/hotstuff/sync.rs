@@ -6,7 +6,7 @@
 //! Who does not answer in time is not asked again before all others were, and
 //! what nobody has is given up for the next certificate.
 //!
-//! Bounded (TRAPS: blocks fetched without a bound): one chain at a time, of no
+//! Bounded (trap: blocks fetched without a bound): one chain at a time, of no
 //! more blocks than the tree may hold, one request on its way, and one proposal
 //! that waits for its parent.
 

@@ -1,7 +1,7 @@
-//! Which signatures must hold, and what must fit, before a message counts?
+//! Validation of messages and signatures.
 //!
 //! Everything that a message proves is listed in [`HotStuff::list_claims`], the
-//! certificates inside of others too (TRAPS: certificates that nobody verifies
+//! certificates inside of others too (trap: certificates that nobody verifies
 //! because they come inside another message). What fits is checked on receipt,
 //! whatever the signatures say. Votes of views that have a certificate are not
 //! verified, for nobody looks at them again: views only rise.

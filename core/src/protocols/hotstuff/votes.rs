@@ -1,6 +1,6 @@
-//! How does a certificate come about?
+//! Votes and quorum certificates.
 //!
-//! A voter votes to the leader of the vote's own view (TRAPS: votes that go to
+//! A voter votes to the leader of the vote's own view (trap: votes that go to
 //! the next leader are lost with it). A node that has a quorum's votes for one block
 //! has its certificate; the leader sends it to the next one. Only the newest
 //! vote of each voter is kept: that bounds the memory, and nobody needs an older

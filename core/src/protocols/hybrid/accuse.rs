@@ -1,4 +1,4 @@
-//! How are liars found out, and what becomes of them?
+//! Detection and accusation of Byzantine replicas.
 //!
 //! A replica listens to all that it has verified: of the two rounds, of the
 //! stop statements, of the opening and of PBFT, each in the domain of its

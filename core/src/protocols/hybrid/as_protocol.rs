@@ -1,4 +1,4 @@
-//! How does the hybrid meet the world?
+//! The hybrid's implementation of `Protocol`.
 //!
 //! As every protocol does: what `Hybrid` has under the same names, and no
 //! chance.

@@ -1,4 +1,4 @@
-//! How does a replica begin an era, and how does one come along that is eras behind?
+//! Starting an era, and catching up across eras.
 //!
 //! An era is three instances: two rounds, the opening, PBFT. Its number is how
 //! often the cluster has returned to the rounds. From the second on an era begins

@@ -1,4 +1,4 @@
-//! What must a replica of the hybrid not forget?
+//! Durable state.
 //!
 //! What the protocols of its phases must not forget, and how far it is. A write
 //! of a later era leaves nothing of the one before: what that has come to is in

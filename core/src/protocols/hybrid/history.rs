@@ -1,4 +1,4 @@
-//! What does the next protocol begin with, so that nothing proven is lost?
+//! The start history of the next protocol.
 //!
 //! A replica that stops an instance says what it holds ([`Stop`]): its stable
 //! checkpoint and its highest prepare certificate. From a quorum of such

@@ -1,4 +1,4 @@
-//! How does PBFT end, so that the two rounds can go on from it?
+//! The return from PBFT to the two rounds.
 //!
 //! **Who asks.** A replica whose threat level was below *high* for the dwell time,
 //! by its own clock, says so under its signature. With such words of a *quorum* a

@@ -1,25 +1,19 @@
-//! How does a cluster run like Raft while nobody lies, and lose nothing that was proven once a node does?
+//! The hybrid: leader-based replication that switches to PBFT under attack.
 //!
-//! In calm it runs two pipelined rounds with a leader ([`rounds`]): few messages,
-//! and what is committed is proven. Once f+1 replicas feel threatened
-//! ([`threat`]) all stop, agree on what goes on ([`history`], `switch`) and go
-//! over to [`pbft`].
+//! Normally a leader runs two pipelined rounds ([`rounds`]), and every commit has a certificate. When f+1 replicas
+//! report a high [`threat`] level, all replicas stop, agree on a start [`history`] and switch to [`pbft`].
 //!
-//! **PBFT and not HotStuff** takes over: it needs no leader that was sound for
-//! three views to commit, its replicas hold whole batches by number, so that one
-//! more instance of it, with one place, decides how the next begins; and the two
-//! rounds' settings mean the same in it. It is used as it is: `relay` makes two
-//! protocols look like one replica.
+//! The fallback is PBFT and not HotStuff for three reasons. PBFT does not need three good views in a row to commit. A
+//! PBFT instance with one slot can decide the start history. And PBFT shares its settings with the two rounds. `relay`
+//! presents both protocols as one replica.
 //!
-//! Once a quorum has been calm for long enough PBFT decides to end (`leave`), and
-//! two rounds go on from its state (`era`), as often as it takes.
+//! When a quorum has seen no threat for the dwell time, PBFT decides to end (`leave`). The two rounds resume from its
+//! final state (`era`).
 //!
-//! *Guarantee*: with at most f voters faulty in any way, every entry with commit
-//! evidence keeps its index and hash in every later instance. An entry that was
-//! only told may be lost. Beyond f nothing is promised.
+//! *Guarantee*: with at most f voters faulty in any way, every entry with commit evidence keeps its index and hash in
+//! every later instance. An entry without such evidence may be lost. Beyond f nothing is promised.
 //!
-//! Voters change from one epoch to the next, by a request that is ordered in the
-//! rounds (`epochs`). Who lies is found out and convicted in `accuse`.
+//! A request ordered in the two rounds changes the voters (`epochs`). `accuse` detects and convicts Byzantine replicas.
 
 mod accuse;
 mod as_protocol;

@@ -1,4 +1,4 @@
-//! What is done with what peers say?
+//! Dispatch of incoming messages.
 //!
 //! It is told apart by its era, and handed to the protocol of its phase or to
 //! what makes the phases change.

@@ -1,4 +1,4 @@
-//! How does one replica look like one although protocols run inside of it?
+//! Translation between the inner protocols and the executor.
 //!
 //! Each has its own tickets, messages and hard state. What it asks for goes out
 //! under the hybrid's tickets; what is durable is told to each under its own.

@@ -1,4 +1,4 @@
-//! What may an observer know of a replica?
+//! A replica's observable status.
 //!
 //! A projection, without influence: its phase, how threatened it feels, what
 //! leads it on to the next phase, and what the protocol of the phase shows.

@@ -1,4 +1,4 @@
-//! How does the cluster go over to PBFT, and what does it take along?
+//! The switch to PBFT.
 //!
 //! A replica whose threat level is *high* says so; f+1 of such alarms, or f+1
 //! that have stopped, one of them honest, stop a node that sees them. With a quorum

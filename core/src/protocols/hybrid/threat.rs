@@ -1,4 +1,4 @@
-//! How threatened does a replica feel?
+//! Threat levels.
 //!
 //! Signs of lies are counted for each authenticated peer: what comes on its
 //! channel and does not hold. Nobody can raise another one's count. A count
@@ -201,7 +201,7 @@ mod tests {
         monitor
     }
 
-    /// MISSION: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
+    /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
     fn the_levels_are_those_of_the_mission() {
         let levels: Vec<Level> = (0..=12).map(|signs| after(signs).level(Mono(0))).collect();
@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(monitor.signs(Mono(1_000)).next(), None, "what is forgotten is not shown");
     }
 
-    /// PROTOCOLS, "Hybrid", 2: "two such terms in a row are threat high".
+    /// docs/hybrid.md, 2: two such terms in a row are threat high.
     #[test]
     fn two_terms_in_a_row_without_a_result_are_high() {
         let mut monitor = Monitor::new(WINDOW);
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(monitor.calm_from(), Some(Mono(1_070)));
     }
 
-    /// PROTOCOLS, "Hybrid", 5: "a dwell time that doubles with each switch".
+    /// docs/hybrid.md, 5: a dwell time that doubles with each switch.
     #[test]
     fn the_dwell_time_doubles_with_each_switch_up_to_a_cap() {
         let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);

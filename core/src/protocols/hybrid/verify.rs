@@ -1,4 +1,4 @@
-//! What has to be verified before anything is handed in?
+//! The signatures that the executor must verify.
 //!
 //! Each message in the domain of the instance that it names, also where that is
 //! of another era than the replica's own; and in what replicas ask for like

@@ -1,4 +1,4 @@
-//! Who decides an instance?
+//! Membership changes.
 //!
 //! A configuration that is chosen in instance i names the members from instance i + α on (§3). So each instance has one
 //! set of acceptors, and any set may follow any other. The leader fills the instances between with no-ops.

@@ -1,4 +1,4 @@
-//! How do nodes agree on a log, one instance at a time?
+//! Multi-Paxos: consensus on a log, one instance for each index.
 //!
 //! Multi-Paxos, after Lamport's "Paxos Made Simple" (cited by section) and van Renesse and Altinbuken's "Paxos Made
 //! Moderately Complex". Each voter is proposer, acceptor and learner.

@@ -205,7 +205,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// A batch with the proof that it is committed: whatever its view, no other one will ever stand there.
+    /// Handles a batch with a commit certificate. The batch is final, whatever its view.
     pub(super) fn on_committed(&mut self, from: NodeId, committed: &Committed, out: &mut Effects) {
         let Committed { value, decided } = committed;
         let (sequence, high) = (decided.subject.sequence, self.low().0.saturating_add(self.window()));

@@ -1,11 +1,11 @@
-//! How does a replica forget what all have, and prove what it keeps?
+//! Checkpoints and garbage collection.
 //!
 //! PBFT §4.3. After each so many sequence numbers a replica hashes its state and
 //! signs the hash. With a quorum of the same words the checkpoint is *stable*:
 //! everything before it is dropped, and the snapshot takes its place in the
 //! store. The window of usable numbers, (h, h+L], moves with the stable
 //! checkpoint. The snapshot holds the sessions with the results that clients
-//! were told (TRAPS 30).
+//! were told (trap 30).
 //!
 //! Where the paper leaves a choice: the state of a checkpoint is the executor's
 //! snapshot, one at a time; committed batches of one interval before the stable

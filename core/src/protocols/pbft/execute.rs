@@ -1,4 +1,4 @@
-//! What becomes of a batch that is committed?
+//! Execution of committed batches.
 //!
 //! Batches are executed in order of their numbers (PBFT §4.2): their entries
 //! follow the log, are applied once they are durable, and each request is

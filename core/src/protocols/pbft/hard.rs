@@ -1,4 +1,4 @@
-//! What must a replica not forget?
+//! Durable state.
 //!
 //! Its view, its stable checkpoint, and of each sequence number after that what
 //! it has accepted, what is prepared and what is executed (PBFT §4.2–§4.4 keep

@@ -1,4 +1,4 @@
-//! What does a protocol need to know that runs PBFT inside of itself?
+//! The interface for a protocol that embeds PBFT.
 //!
 //! How one instance begins behind a log that another one has made, what it has
 //! decided with which proof, and how it ends: the instance that runs inside says

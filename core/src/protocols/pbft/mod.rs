@@ -1,15 +1,13 @@
-//! How do a few replicas agree on one order although some of them lie?
+//! PBFT: Byzantine consensus in three phases.
 //!
 //! Practical Byzantine Fault Tolerance, after Castro and Liskov (OSDI '99), with
 //! the view change of §4.4, in which every message is signed.
 //!
-//! Time is cut into *views*; the *primary* of a view gives batches of requests
-//! their sequence numbers, and three phases make sure that no two honest
-//! replicas ever execute different batches under one number: *pre-prepare* and
-//! *prepare* within a view, *prepare* and *commit* across views (§4.2). Where the
-//! primary is silent or lies, its requests wait, and the replicas move to the
-//! next view with proofs of all that may have been committed (§4.4). Checkpoints
-//! that a quorum has signed let them forget (§4.3).
+//! Time is divided into *views*; the *primary* of a view gives batches of requests their sequence numbers, and three
+//! phases make sure that no two honest replicas ever execute different batches under one number: *pre-prepare* and
+//! *prepare* within a view, *prepare* and *commit* across views (§4.2). If requests time out, the replicas move to the
+//! next view with proofs of every batch that may have been committed (§4.4). Checkpoints that a quorum has signed let
+//! them discard old messages (§4.3).
 //!
 //! Where this implementation makes a choice that the paper leaves open:
 //! * what a replica says is durable before it is said: the paper has replicas

@@ -1,4 +1,4 @@
-//! How does a batch get its place while the primary is sound?
+//! Normal-case operation: pre-prepare, prepare and commit.
 //!
 //! PBFT §4.2. The primary gives a batch a sequence number (pre-prepare); backups
 //! accept it and say so to all (prepare). Who has the pre-prepare and prepares of
@@ -15,7 +15,7 @@
 //! Messages overtake each other. What speaks of a later view, or of numbers that
 //! the next checkpoint opens, is kept until its time has come, one word a voter
 //! and number: an honest primary may know of a checkpoint first, and must not
-//! lose its view for that (TRAPS 27). The replica asks around meanwhile for the
+//! lose its view for that (trap 27). The replica asks around meanwhile for the
 //! proof that it lacks.
 
 use std::sync::Arc;

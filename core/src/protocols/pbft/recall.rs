@@ -1,4 +1,4 @@
-//! With what does a replica go on after a restart?
+//! Recovery after a restart.
 //!
 //! With what its store holds: all that it has promised is there. Its own votes
 //! are signed anew, for one statement has one signature; other replicas' votes

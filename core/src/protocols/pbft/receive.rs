@@ -1,4 +1,4 @@
-//! What is done with what comes in?
+//! Dispatch of incoming messages.
 //!
 //! Requests of clients (PBFT §4.1) and messages of peers, each handed to its
 //! part. What can be of no use any more is told apart first, so that nobody

@@ -1,8 +1,8 @@
-//! What does a replica hold of the sequence numbers in its window?
+//! The state of each sequence number in the window.
 //!
 //! One slot for each, in a row. Votes are kept one a voter and kind, the one of
 //! the highest view: a voter that floods displaces its own words alone, so the
-//! window bounds the memory (TRAPS: messages of far views). Read `normal_case`
+//! window bounds the memory (trap: messages of far views). Read `normal_case`
 //! for what is done with them.
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! How does a replica get a state that it cannot compute any more?
+//! State transfer.
 //!
 //! The batches that it lacks are gone everywhere; a checkpoint is not (PBFT
 //! §5.3.2). It fetches the snapshot that a quorum has proven, in chunks, from one

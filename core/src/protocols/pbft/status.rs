@@ -1,4 +1,4 @@
-//! What may an observer know of a replica?
+//! A replica's observable status.
 //!
 //! A projection, without influence. [`Replica`] goes with
 //! [`Status`](crate::protocol::Status) and shows what lanes need: who has

@@ -1,4 +1,4 @@
-//! What does a new view begin with, and how does a replica get there?
+//! View changes.
 //!
 //! PBFT §4.4 with signatures. A node that leaves a view says what was prepared; the
 //! next primary collects a quorum of such words and orders again what follows
@@ -10,7 +10,7 @@
 //! Where the paper leaves a choice: view changes carry hashes, bodies are asked
 //! for where they are missing; a proof counts where all of its message does, so
 //! one invalid proof makes a view change invalid, and hides no valid one in
-//! another (TRAPS 27).
+//! another (trap 27).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! How does a follower take over what its leader sends?
+//! Log replication: the follower's side.
 //!
 //! The receiver's part of AppendEntries (Raft paper §5.3, Figure 2). A follower
 //! takes an entry only where the one before it matches, and removes its own only

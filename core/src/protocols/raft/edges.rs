@@ -1,4 +1,4 @@
-//! How does a node hold a part of the state and still have the whole log?
+//! Replication to edge nodes.
 //!
 //! An *edge* is an observer with a subscription (`core::edge` says what that is).
 //! Its leader feeds it what is committed and leaves out the bodies of other ranges;

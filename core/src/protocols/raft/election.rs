@@ -1,4 +1,4 @@
-//! Who leads?
+//! Leader election.
 //!
 //! Elections after Raft paper §5.2 and §5.4.1, with the pre-vote of the thesis
 //! (§9.6): a node that cannot win does not raise its term, so a node that was cut

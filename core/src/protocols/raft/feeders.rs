@@ -1,4 +1,4 @@
-//! How is a node that is far from the leader fed by one that is near?
+//! Replication through a nearby follower.
 //!
 //! Nodes may stand in zones. A learner, an observer or an edge in another zone than
 //! its leader gets entries from a voter of its own zone, its *feeder*, so that each

@@ -1,4 +1,4 @@
-//! What follows from a step?
+//! The work at the end of each step.
 //!
 //! At the end of each step a node looks at everything that the step may have set
 //! off: members, observers, snapshots, reads, the step's write and what may be

@@ -1,4 +1,4 @@
-//! Does the leader still lead, and for how long can it be sure?
+//! Check-quorum and leases.
 //!
 //! Every append carries the number of the leader's latest *round*, and its
 //! answer brings the number back. Once a quorum has answered a round, the leader

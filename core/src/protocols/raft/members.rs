@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and how does that change?
+//! Membership changes.
 //!
 //! Joint consensus after Raft paper §6 and Ongaro's thesis (§4.3). A
 //! configuration acts as soon as it is in a node's log, committed or not

@@ -1,15 +1,13 @@
-//! How do a few nodes agree on one log although some of them crash?
+//! Raft: consensus on a log among nodes that may crash.
 //!
 //! Raft, after Figure 2 of the extended paper (Ongaro and Ousterhout, "In Search
 //! of an Understandable Consensus Algorithm"), with the pre-vote of Ongaro's
 //! thesis (§9.6).
 //!
-//! Time is cut into *terms*; a term has at most one *leader*, elected by a
-//! majority (§5.2). The leader alone takes commands, appends them to its log and
-//! sends them on; a follower takes an entry only where the one before it matches
-//! (§5.3). An entry of the leader's own term that a majority holds durably is
-//! *committed*, and so is all before it (§5.4.2); committed entries are applied
-//! in order.
+//! Time is divided into *terms*. A majority elects at most one *leader* in a term (§5.2). The leader appends commands
+//! to its log and replicates them. A follower accepts an entry only if the previous entry matches (§5.3). An entry of
+//! the leader's term is *committed* once a majority has stored it, and so are all earlier entries (§5.4.2). Nodes apply
+//! committed entries in order. `docs/raft.md` lists the design choices.
 //!
 //! Where this implementation makes a choice that the paper leaves open:
 //! * the leader writes its own log in parallel with sending (thesis §10.2.1) and

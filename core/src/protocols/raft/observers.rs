@@ -1,4 +1,4 @@
-//! How does a cluster serve more readers than it has voters?
+//! Observers: read replicas without a vote.
 //!
 //! *Observers* get what is committed and answer reads; they never vote, never
 //! campaign and are never promoted (the membership keeps them in a list of their

@@ -1,4 +1,4 @@
-//! What becomes of what an operator has asked for?
+//! Tracking of operator requests.
 //!
 //! A change of members that a leader has appended can be lost with its log, like a
 //! client's command (Raft paper §5.3); a transfer of leadership ends with a leader,

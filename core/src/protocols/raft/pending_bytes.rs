@@ -1,4 +1,4 @@
-//! How many bytes wait?
+//! Accounting of pending bytes.
 //!
 //! A leader counts the bytes of entries that wait: at each follower for an
 //! answer, in its own log for the commit. It counts by *run*, the entries of one

@@ -1,4 +1,4 @@
-//! What has been promised to the disk, and what has the disk confirmed?
+//! Tracking of pending and durable writes.
 //!
 //! All that one step writes goes out as one write under one ticket, reserved
 //! when the step first needs it. A confirmed ticket counts only while the log
@@ -246,7 +246,7 @@ mod tests {
         flush(persist, &term(in_term), log)
     }
 
-    /// TRAPS: acknowledgements of asynchronous writes after a truncation and a re-append of the same index.
+    /// Trap: acknowledgements of asynchronous writes after a truncation and a re-append of the same index.
     #[test]
     fn a_confirmation_of_a_replaced_entry_does_not_make_its_successor_durable() {
         for names_entry in [true, false] {

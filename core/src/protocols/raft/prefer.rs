@@ -1,4 +1,4 @@
-//! Who should lead, where several could?
+//! Preferred leaders.
 //!
 //! Settings may name zones in the order in which their nodes are to lead
 //! (`leader_zones`): near to clients, or on stronger machines. A leader of a later

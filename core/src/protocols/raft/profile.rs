@@ -1,4 +1,4 @@
-//! Which settings fit which links?
+//! Settings for typical networks.
 //!
 //! A profile is a set of settings that fit together; each can be changed by
 //! itself afterwards. The rules of thumb: a heartbeat and its way must be well

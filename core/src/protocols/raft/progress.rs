@@ -1,4 +1,4 @@
-//! How far is a follower, as its leader knows it?
+//! The leader's view of each follower's progress.
 //!
 //! A leader that does not know where a follower's log agrees with its own
 //! *probes*: one append at a time. Once they agree it *replicates*: appends
@@ -289,7 +289,7 @@ mod tests {
         assert_eq!((progress.mode, progress.next), (Mode::Replicate, LogIndex(10)));
     }
 
-    /// TRAPS: a follower stuck in probe state after lost messages.
+    /// Trap: a follower stuck in probe state after lost messages.
     #[test]
     fn a_lost_window_is_recovered_by_the_refusal_of_the_next_heartbeat() {
         let mut progress = replicating(4, 15);

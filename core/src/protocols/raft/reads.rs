@@ -1,4 +1,4 @@
-//! How is a read answered without an entry in the log, and still not stale?
+//! Linearizable reads that bypass the log.
 //!
 //! Ongaro's thesis, §6.4. The leader's commit index at the time of the read is
 //! the *read index*: everything that a client could know of is at or below it.

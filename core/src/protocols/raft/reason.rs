@@ -1,4 +1,4 @@
-//! Why did it happen?
+//! The reasons that events carry.
 //!
 //! A closed list for each kind of decision, so that the laboratory has a
 //! sentence for every reason there is. Read `event` for what they belong to.

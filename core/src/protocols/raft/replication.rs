@@ -1,4 +1,4 @@
-//! How does the leader's log become everybody's?
+//! Log replication: the leader's side.
 //!
 //! The leader's part of log replication (Raft paper §5.3) and the commitment rule
 //! of §5.4.2. A leader never overwrites its own entries (Leader Append-Only): it

@@ -1,4 +1,4 @@
-//! What does a node know only because of its role?
+//! The volatile state of each role.
 //!
 //! A role's data lives in its variant: a follower has no votes that could be
 //! stale, a leader none of a candidate's.

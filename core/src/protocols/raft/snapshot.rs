@@ -1,4 +1,4 @@
-//! How does a log stay short, and how does a node catch up that needs what is gone?
+//! Log compaction and snapshot transfer.
 //!
 //! Log compaction after Raft paper §7 and thesis chapter 5. Each node makes
 //! snapshots of its own state by itself: it asks its executor (`Effect::Snapshot`),
@@ -255,7 +255,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The heartbeat of a transfer (TRAPS: a follower stuck in snapshot state after lost messages): a part without
+    /// The heartbeat of a transfer (trap: a follower stuck in snapshot state after lost messages): a part without
     /// bytes asks how much has arrived, and the answer brings the next part.
     pub(super) fn ask_for_offset(&mut self, position: usize, out: &mut Effects) {
         let retries = self.on(Rule::SnapshotRetry);

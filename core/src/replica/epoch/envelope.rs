@@ -1,4 +1,4 @@
-//! How does one message or hard state serve a protocol and its epochs alike?
+//! Envelopes that add epochs to a protocol's messages and hard state.
 //!
 //! Messages and hard states of the whole are the protocol's own types, so that
 //! nothing above has to know of epochs. Each message type has two variants more,

@@ -1,4 +1,4 @@
-//! What has a replica noticed of epochs?
+//! Epoch events.
 //!
 //! For people. The votes for it are in the laboratory.
 

@@ -1,4 +1,4 @@
-//! What must a replica not forget of epochs?
+//! The durable state of epochs.
 //!
 //! Which one it is in, by which proofs it got there, and that it has ended. The
 //! first two are written when an epoch begins, in one write with all that the

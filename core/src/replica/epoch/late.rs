@@ -1,4 +1,4 @@
-//! How does a replica come along that is epochs behind?
+//! Catching up across epochs.
 //!
 //! By the proofs from where it is. A node that gets a message of an older epoch sends
 //! them; a node that gets one of a later epoch says where it is. A node that begins an

@@ -1,4 +1,4 @@
-//! How do voters change in a protocol whose voters never change?
+//! Reconfiguration by epochs: one protocol instance for each set of voters.
 //!
 //! They stay the same for an *epoch*, which is one instance of the protocol. Its
 //! number is the `configuration` in the domain of all that is signed in it, so

@@ -1,4 +1,4 @@
-//! What has a node signed, in the shortest form that a judge needs?
+//! Attestations: signed statements in the compact form that evidence uses.
 //!
 //! An [`Attestation`] holds what one signature is over, and no more: certificates that
 //! a view change carries are not signed by its sender, so they are not in it,

@@ -1,4 +1,4 @@
-//! What has a replica noticed of evidence?
+//! Evidence events.
 //!
 //! For people. The attestations for it are in the laboratory.
 

@@ -156,7 +156,7 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
     Attestation::Stopped { replica: NodeId(1), stable: Default::default(), prepared }
 }
 
-/// PROTOCOLS, "Hybrid", 1, 2 and 4.
+/// docs/hybrid.md, 1, 2 and 4.
 #[test]
 fn in_the_rounds_one_history_a_place_and_no_certificate_kept_back() {
     let named = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
@@ -187,7 +187,7 @@ fn two_values_for_one_number_in_one_view_convict_whatever_the_phases() {
     }
 }
 
-/// PROTOCOLS: "neither a prepared certificate for n of view ≥ v nor a checkpoint ≥ n".
+/// Neither a prepared certificate for n of view ≥ v nor a checkpoint ≥ n.
 #[test]
 fn a_view_change_that_hides_what_its_sender_has_committed_convicts() {
     let commit = || Attestation::Commit(at(3, 7, 1));
@@ -278,7 +278,7 @@ fn a_timeout_that_tells_of_less_than_an_earlier_vote_proves_convicts() {
     assert_eq!(verdict(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "it has voted and given up then");
 }
 
-/// PROTOCOLS: "Bad signatures, tampering in transit and timing never convict".
+/// Bad signatures, tampering in transit and timing never convict.
 #[test]
 fn whoever_changes_a_signed_word_or_moves_it_frames_nobody() {
     let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));

@@ -1,4 +1,4 @@
-//! What is ordered, and what do the three phases speak of?
+//! The value that PBFT orders.
 //!
 //! A [`Value`] has a sequence number in a view; pre-prepares, prepares and commits
 //! name it by its hash (PBFT §4.2). Read `pbft` next.

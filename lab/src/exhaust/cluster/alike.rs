@@ -1,4 +1,4 @@
-//! Which small worlds need not be told apart?
+//! Equivalence of states.
 //!
 //! Two reasons make many worlds one: a message that can do nothing any more is as
 //! good as lost, and it does not matter what the nodes are called. The arguments
@@ -36,9 +36,9 @@ pub(super) fn orders(count: u8) -> Vec<Vec<u8>> {
 }
 
 impl Model {
-    /// Whether a message can do nothing that is not possible without it, now or later, so that it is as if it were
-    /// lost. Whoever is in a lower term, or has not voted, can do all that it could do in a higher one or after a
-    /// vote: what only makes a node adopt a term or give its vote away is of no use to anybody.
+    /// Whether a message enables no new behaviour, so that the search can treat it as lost. A node in a lower term, or
+    /// one that has not voted, can do everything that it could do afterwards. A message that only raises a term or uses
+    /// up a vote is therefore idle.
     pub(super) fn is_idle(&self, message: u32, from: usize, to: usize, state: &[u32]) -> bool {
         if self.keeps_idle {
             return false;

@@ -1,4 +1,4 @@
-//! What is a whole small world, and what can happen in it next?
+//! A cluster state and its enabled transitions.
 //!
 //! A world is a handful of numbers: which state each node is in, which messages
 //! are on their way on each link, what the properties remember, and what is used

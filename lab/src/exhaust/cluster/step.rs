@@ -1,4 +1,4 @@
-//! What follows from a small world in one step?
+//! Successor states.
 //!
 //! Every move that is possible, every crash in the midst of one, and every way
 //! in which its messages find their links full; each is held against the

@@ -1,4 +1,4 @@
-//! How does a leader of HotStuff put a block of its own in the place of the honest one?
+//! Conflicting blocks from a Byzantine leader.
 //!
 //! The block leaves the chain that the honest one follows, or its stamp does not
 //! follow from it. What would make others go on with it is a certificate, and the

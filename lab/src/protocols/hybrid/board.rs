@@ -1,4 +1,4 @@
-//! What has each replica of the hybrid heard, and in which of its instances is it?
+//! The hybrid's vote board.
 //!
 //! In the two rounds the columns are the leader's append, the acknowledgements
 //! that make a prepare certificate, and the names that make a commit certificate

@@ -1,4 +1,4 @@
-//! What has each PBFT replica heard of the sequence numbers of the moment?
+//! PBFT's vote board.
 //!
 //! The columns are the phases of the paper (§4.2): the primary's pre-prepare,
 //! the backups' prepares, everybody's commits. A replica that has left its view

@@ -1,4 +1,4 @@
-//! What do the reasons mean that Raft's events carry?
+//! Descriptions of the reasons in Raft's events.
 //!
 //! Each function completes one arm of `describe`.
 

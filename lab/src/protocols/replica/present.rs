@@ -1,4 +1,4 @@
-//! What do the Byzantine protocols share in how they are shown?
+//! Presentation that the Byzantine protocols share.
 //!
 //! Their commits rest on certificates. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
 

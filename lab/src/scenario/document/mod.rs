@@ -1,4 +1,4 @@
-//! What does a scenario say?
+//! The data model of a scenario.
 //!
 //! A scenario is plain data: where a run starts from, what is done to it and
 //! when, and what is expected of it. The same document is a lesson's run, a

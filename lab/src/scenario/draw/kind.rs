@@ -1,4 +1,4 @@
-//! What sets one seed's run apart from another's, beside where and when faults come?
+//! The settings that vary from seed to seed.
 //!
 //! Each choice is drawn by itself, so that every combination comes up: zones
 //! with leases, a lost disk with short sessions. All are drawn in a fixed order,

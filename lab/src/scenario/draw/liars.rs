@@ -1,4 +1,4 @@
-//! Who lies in a run of an exploration, how, and since when?
+//! Random Byzantine behaviour for explorations.
 //!
 //! As many as the protocol bears, or fewer: each has tricks of its own, or they
 //! work together. More than that are asked for to see what nothing can bear:

@@ -1,4 +1,4 @@
-//! When does a run of an exploration change its members, and whom?
+//! Random membership changes for explorations.
 //!
 //! Nodes leave and come back, observe for a while, take the place of one that
 //! lost its disk, and hold a part of the state as an edge. All of it goes

@@ -1,4 +1,4 @@
-//! Where and when does a run of an exploration meet its faults?
+//! Random fault schedules for explorations.
 //!
 //! The seed decides. The result is a scenario in which every fault is written
 //! out as a step, so a run that fails can be looked at, shared and shortened.

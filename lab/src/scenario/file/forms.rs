@@ -1,4 +1,4 @@
-//! How are values written whose Rust type does not say it?
+//! Custom TOML forms for values.
 //!
 //! Each form serves a `#[serde(with)]` attribute. Serde passes no context to a type, so a form sends its name to the
 //! deserializer, which calls [`check`] with the value and the scenario's names.

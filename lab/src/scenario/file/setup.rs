@@ -1,4 +1,4 @@
-//! How is the part of a file read that says what a run starts from?
+//! Parsing of a scenario's initial settings.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::few;

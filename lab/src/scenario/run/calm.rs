@@ -1,4 +1,4 @@
-//! When is a run calm, and how soon must it go on then?
+//! The end of the faults, and the deadline for progress after it.
 //!
 //! Calm begins once the last step that disturbs is over. How progress is judged
 //! is in `check::liveness`.

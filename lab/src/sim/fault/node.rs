@@ -1,4 +1,4 @@
-//! What can befall a node, its clock and its disk?
+//! Faults of nodes, clocks and disks.
 //!
 //! Crashes, pauses, timers that fire out of turn, clocks that drift, disks that
 //! are slow or lost. What a crash leaves on a disk is decided in `disk`, how a

@@ -1,4 +1,4 @@
-//! Where do honest nodes hold different things for good?
+//! Conflicting commits among honest nodes.
 //!
 //! Two nodes that count different entries at one place as committed have broken
 //! what the protocol promises. The first such place says it best: with it the

@@ -1,4 +1,4 @@
-//! How does something of a protocol look to a screen that knows no protocol?
+//! Protocol-independent display data.
 //!
 //! Messages, roles, entries and outcomes become a shape, a letter, a sign and
 //! words; colour is never the only difference. Pixels, hues and motion are left

@@ -1,4 +1,4 @@
-//! Why did that happen?
+//! Explanations of events.
 //!
 //! Any record becomes a sentence with the values that decided, the rule and its
 //! place in the papers ([`explain`]); the records that brought it about become a

@@ -1,4 +1,4 @@
-//! Nobody is convicted of what honest replicas say, also across crashes and restarts (TRAPS 37); liars are.
+//! Nobody is convicted of what honest replicas say, also across crashes and restarts (trap 37); liars are.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ use crate::rules::Switches;
 use crate::storage::DiskImage;
 use crate::types::{Mono, NodeId, Now, Span, Wall};
 
-/// PROTOCOLS: "commits for ever with n = 4 and one silent, n = 7 and two silent, at every position".
+/// Commits for ever with n = 4 and one silent, n = 7 and two silent, at every position.
 #[test]
 fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
     let pairs = (1..=7).flat_map(|a| (a + 1..=7).map(move |b| vec![a, b]));
@@ -90,7 +90,7 @@ fn after_a_storm_all_is_answered() {
     }
 }
 
-/// TRAPS: a restart between installing the snapshot and truncating the log; blocks fetched without a bound.
+/// Trap: a restart between installing the snapshot and truncating the log; blocks fetched without a bound.
 #[test]
 fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
     for (missed, by_state) in [(5, false), (100, true)] {
@@ -156,7 +156,7 @@ fn clusters_of_any_size_make_progress() {
     }
 }
 
-/// PROTOCOLS: "a leader with a due expiry appends a tick".
+/// A leader with a due expiry appends a tick.
 #[test]
 fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_time() {
     for silent in [None, Some(2), Some(3)] {

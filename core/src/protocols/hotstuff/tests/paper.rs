@@ -75,7 +75,7 @@ fn of_two_blocks_in_one_view_one_gets_a_vote() {
     }
 }
 
-/// §5: "b is committed" once a three-chain with direct parents follows it (TRAPS: without *consecutive* views).
+/// §5: "b is committed" once a three-chain with direct parents follows it (trap: without *consecutive* views).
 #[test]
 fn three_certified_blocks_commit_only_where_their_views_follow_each_other() {
     for (views, off, expected) in [
@@ -103,7 +103,7 @@ fn a_certificate_of_fewer_than_a_quorum_is_refused() {
     }
 }
 
-/// TRAPS: a certificate whose view differs from its block's. A liar takes that of view 1 for one of view 7.
+/// Trap: a certificate whose view differs from its block's. A liar takes that of view 1 for one of view 7.
 #[test]
 fn a_certificate_cannot_be_renamed_to_a_later_view() {
     for off in [false, true] {
@@ -129,7 +129,7 @@ fn even_a_quorum_cannot_certify_a_block_in_another_view() {
     assert_eq!((world.noted(ALONE, |event| *event == refused), world.node(ALONE).instance().view()), (1, Term(1)));
 }
 
-/// TRAPS: certificates that are not verified when they come inside another message.
+/// Trap: certificates that are not verified when they come inside another message.
 #[test]
 fn a_forged_certificate_inside_another_message_is_found() {
     for off in [false, true] {
@@ -152,7 +152,7 @@ fn a_forged_certificate_inside_another_message_is_found() {
     }
 }
 
-/// TRAPS: duplicate signers counted twice.
+/// Trap: duplicate signers counted twice.
 #[test]
 fn a_signer_that_is_named_three_times_is_one() {
     for off in [false, true] {
@@ -166,7 +166,7 @@ fn a_signer_that_is_named_three_times_is_one() {
     }
 }
 
-/// §4: what a vote rests on survives a crash (TRAPS: the lock or the last voted view not durable).
+/// §4: what a vote rests on survives a crash (trap: the lock or the last voted view not durable).
 #[test]
 fn a_vote_leaves_after_what_it_promises_is_durable() {
     for off in [false, true] {
@@ -208,7 +208,7 @@ fn whoever_has_given_a_view_up_does_not_vote_in_it() {
     assert!(refusals(&world).contains(&VoteRefusal::Voted { voted: Term(1) }));
 }
 
-/// TRAPS: a leader that got votes and fell silent. The next one completes its certificate from the timeouts.
+/// Trap: a leader that got votes and fell silent. The next one completes its certificate from the timeouts.
 #[test]
 fn votes_in_timeouts_complete_the_certificate_of_a_silent_leader() {
     for off in [false, true] {
@@ -271,7 +271,7 @@ fn without_timeout_certificates_views_that_were_apart_stay_apart() {
     }
 }
 
-/// TRAPS: a pacemaker that doubles its timer can be held back by whoever makes views fail.
+/// Trap: a pacemaker that doubles its timer can be held back by whoever makes views fail.
 #[test]
 fn without_a_cap_one_silent_leader_makes_everybody_wait_ever_longer() {
     for off in [false, true] {
@@ -353,7 +353,7 @@ fn a_decision_takes_two_n_minus_one_plus_one_messages() {
     }
 }
 
-/// TRAPS: votes for future views kept without a bound; a replica led into a far view by a claim.
+/// Trap: votes for future views kept without a bound; a replica led into a far view by a claim.
 #[test]
 fn of_each_peer_one_vote_is_kept_and_no_claim_leads_into_a_far_view() {
     let mut world = alone(|_| {});

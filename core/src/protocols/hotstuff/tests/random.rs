@@ -78,7 +78,7 @@ fn whatever_is_lost_late_or_crashes_replicas_agree_and_after_a_calm_all_is_answe
     assert!(seen.iter().all(|count| *count > 10), "each path is taken: {seen:?}");
 }
 
-/// TRAPS: the lock or the last voted view not durable.
+/// Trap: the lock or the last voted view not durable.
 #[test]
 fn a_replica_that_crashes_at_any_step_breaks_no_promise() {
     for (node, steps) in [1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps))) {

@@ -1,11 +1,11 @@
-//! Bugs that others have shipped (TRAPS 35), as far as `paper` and `live` do not show them.
+//! Bugs that others have shipped (trap 35), as far as `paper` and `live` do not show them.
 
 use super::super::Message;
 use super::catch_up::chain;
 use super::cluster::n;
 use super::craft::{ALONE, alone, certified};
 
-/// TRAPS 35: blocks fetched without a bound. A chain that does not meet the tree is given up once it is longer than the tree
+/// Trap 35: blocks fetched without a bound. A chain that does not meet the tree is given up once it is longer than the tree
 /// may be, whoever goes on telling of it.
 #[test]
 fn a_chain_of_missing_blocks_is_given_up_once_it_is_longer_than_the_tree_may_be() {

@@ -1,4 +1,4 @@
-//! Which links does a replica hold, and which history are they?
+//! The hash chain of batches.
 //!
 //! A row after a base whose hash is known. What is truncated and was
 //! acknowledged is kept aside by hash: it may have been prepared where this

@@ -1,4 +1,4 @@
-//! How does a replica forget what all have, and how does one get a state that it cannot compute any more?
+//! Checkpoints and state transfer.
 //!
 //! After each so many links a replica signs the hash of its state *with the
 //! chain hash*: a node that installs the state goes on with the history. A quorum of

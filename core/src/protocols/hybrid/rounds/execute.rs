@@ -1,4 +1,4 @@
-//! What becomes of a history that is committed?
+//! Execution of committed batches.
 //!
 //! Its batches become entries of the log, in order; they are applied once they
 //! are durable, up to the next checkpoint, and each request is answered under

@@ -1,4 +1,4 @@
-//! What must a replica not forget?
+//! Durable state.
 //!
 //! Its term and how that began, what it has acknowledged, its highest prepare
 //! certificate, what is committed, and the links after its stable checkpoint.

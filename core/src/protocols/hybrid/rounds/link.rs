@@ -1,4 +1,4 @@
-//! What is replicated, and what is signed of it?
+//! One link of the hash chain, and its signed part.
 //!
 //! A [`ChainLink`] is a batch with its place and the hash of all before it, so that
 //! one hash names a whole history. A [`Mark`] is a link in a term: what

@@ -1,4 +1,4 @@
-//! What do replicas say to each other, and what proves what?
+//! Messages and certificates.
 //!
 //! Acknowledgements make two certificates. [`Prepared`]: a quorum has one history
 //! in one term, so nobody else's can be prepared at its places in that term.

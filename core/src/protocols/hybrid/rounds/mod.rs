@@ -1,8 +1,8 @@
-//! How does a leader have something committed that no liar can take back?
+//! Two-round replication with Byzantine quorums.
 //!
 //! Raft's shape with certificates: a leader replicates one history, followers
 //! acknowledge it under their signatures, and terms change by wishes and votes
-//! (PROTOCOLS, "Hybrid", 1 and 2). `replicate` has the two rounds and why one is
+//! (docs/hybrid.md, 1 and 2). `replicate` has the two rounds and why one is
 //! not enough; `terms` the change of the leader.
 //!
 //! It is no instance of `raft`: there nothing is signed, entries have no chain

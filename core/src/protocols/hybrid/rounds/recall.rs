@@ -1,4 +1,4 @@
-//! With what does a replica go on after a restart?
+//! Recovery after a restart.
 //!
 //! With what its store holds: all that it has promised is there. Wishes are no
 //! promises and are forgotten; acknowledgements of others come again with the

@@ -1,4 +1,4 @@
-//! How does a history grow while the leader is sound?
+//! Replication under a correct leader.
 //!
 //! Two pipelined rounds. The leader appends a link and says that it has it;
 //! followers acknowledge the history to the leader. Acknowledgements of a

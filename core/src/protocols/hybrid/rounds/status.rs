@@ -1,4 +1,4 @@
-//! What may an observer know of a replica of the two rounds?
+//! A replica's observable status in the two rounds.
 //!
 //! A projection, without influence. What is shown of each place in its history is
 //! how far it has come: the first round, the second one, the log.

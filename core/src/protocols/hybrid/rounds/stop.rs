@@ -1,4 +1,4 @@
-//! How does a replica end its part in an instance, for good?
+//! Stop statements.
 //!
 //! From the moment at which it decides to stop it acknowledges, votes and leads
 //! no more, also after a restart: what it says it holds is all that it will ever

@@ -1,4 +1,4 @@
-//! How does a leader lose its place, and what does the next one begin with?
+//! Term changes.
 //!
 //! A replica whose oldest request waits too long *wishes* for the next term. A
 //! wish is no vote: its replica goes on acknowledging. With wishes of f+1 for a

@@ -1,4 +1,4 @@
-//! When does a replica lose its patience?
+//! Timers.
 //!
 //! The timer runs for the oldest request that waits, and nothing but the
 //! execution of *that* request moves it: heartbeats do not, nor does a leader

@@ -104,7 +104,7 @@ fn in_calm(seed: u64) -> Cluster {
     cluster
 }
 
-/// PROTOCOLS, "Hybrid", 4 and 5: one piece of evidence ends the rounds wherever it gets to, is decided, and the rounds
+/// docs/hybrid.md, 4 and 5: one piece of evidence ends the rounds wherever it gets to, is decided, and the rounds
 /// that follow have another leader.
 #[test]
 fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading() {

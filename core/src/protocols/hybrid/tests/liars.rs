@@ -111,7 +111,7 @@ pub(super) fn lies(seed: u64, liars: Vec<NodeId>) -> Tamper<Message> {
     })
 }
 
-/// TRAPS 38.
+/// Trap 38.
 #[test]
 fn whatever_one_of_four_says_a_switch_loses_nothing() {
     for seed in 0..150 {

@@ -65,7 +65,7 @@ fn assert_whole(cluster: &mut Cluster) {
     assert!(terms.is_sorted(), "terms of entries rise from one instance to the next: {terms:?}");
 }
 
-/// PROTOCOLS, "Hybrid", 5.
+/// docs/hybrid.md, 5.
 #[test]
 fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
     let mut cluster = calm(4, 1);
@@ -129,7 +129,7 @@ fn nobody_returns_while_the_threat_is_high_and_one_that_is_down_holds_nobody_bac
     assert_whole(&mut cluster);
 }
 
-/// TRAPS 38, with returns: a replica that knows nothing of two switches gets the proven state of the present.
+/// Trap 38, with returns: a replica that knows nothing of two switches gets the proven state of the present.
 #[test]
 fn whoever_slept_through_two_switches_gets_the_present_state() {
     for (asleep_from, awake_in, goes_on) in [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)] {

@@ -59,7 +59,7 @@ fn in_calm_it_stays_with_two_rounds() {
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4]);
 }
 
-/// PROTOCOLS, "Hybrid", 4: f+1 statements, one of them honest, and not one alone.
+/// docs/hybrid.md, 4: f+1 statements, one of them honest, and not one alone.
 #[test]
 fn f_plus_one_alarms_switch_and_one_does_not() {
     let mut cluster = Cluster::new(4, 1);
@@ -94,7 +94,7 @@ fn six_forged_signatures_are_enough_to_feel_threatened() {
     assert!(cluster.run_until(1_000, all_in_bft), "{:?}", phases(&cluster));
 }
 
-/// PROTOCOLS, "Hybrid", 2: two terms in a row in which nothing happens.
+/// docs/hybrid.md, 2: two terms in a row in which nothing happens.
 #[test]
 fn two_silent_leaders_in_a_row_switch() {
     let mut cluster = Cluster::new(7, 1);
@@ -236,7 +236,7 @@ fn one_alarm_would_be_enough_without_the_rule() {
     assert!(cluster.run_until(2_000, all_in_bft), "{:?}", phases(&cluster));
 }
 
-/// PROTOCOLS, "Hybrid", 4: a stop statement is "durable before it is sent".
+/// docs/hybrid.md, 4: a stop statement is durable before it is sent.
 #[test]
 fn a_stop_statement_leaves_once_it_is_durable() {
     let says_too_early = |mut cluster: Cluster| {

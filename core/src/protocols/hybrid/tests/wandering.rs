@@ -89,7 +89,7 @@ fn seven_replicas_go_there_and_back_in_any_weather_and_lose_nothing() {
     assert!(changes > 3 * runs(40).end, "{changes}");
 }
 
-/// TRAPS 38.
+/// Trap 38.
 #[test]
 fn whatever_one_of_four_says_there_and_back_nothing_is_lost() {
     let with_liar = |seed: u64| {

@@ -1,4 +1,4 @@
-//! Nobody is convicted of what honest replicas say, also across crashes, restarts and view changes (TRAPS 37); liars are.
+//! Nobody is convicted of what honest replicas say, also across crashes, restarts and view changes (trap 37); liars are.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

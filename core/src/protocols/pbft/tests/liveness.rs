@@ -34,7 +34,7 @@ fn a_replica_that_waits_for_nothing_joins_those_that_have_left() {
     });
 }
 
-/// TRAPS 31: a faulty primary that executes the requests of one client leaves those of another one out.
+/// Trap 31: a faulty primary that executes the requests of one client leaves those of another one out.
 #[test]
 fn a_primary_that_leaves_one_client_out_is_left_whatever_else_it_executes() {
     stops_without(Rule::PbftTimerOfOneRequest, |mut cluster| {
@@ -55,7 +55,7 @@ fn a_primary_that_leaves_one_client_out_is_left_whatever_else_it_executes() {
     });
 }
 
-/// TRAPS 28. §4.4: a number at which nothing was prepared gets the null request, or what follows waits for ever.
+/// Trap 28. §4.4: a number at which nothing was prepared gets the null request, or what follows waits for ever.
 #[test]
 fn a_gap_before_what_was_prepared_is_filled_in_a_new_view() {
     stops_without(Rule::PbftNullRequests, |mut cluster| {

@@ -75,7 +75,7 @@ fn a_cluster_that_loses_its_power_goes_on_where_its_disks_are() {
     }
 }
 
-/// TRAPS 26: a replica that has lost its disk has forgotten what it said, and says nothing more.
+/// Trap 26: a replica that has lost its disk has forgotten what it said, and says nothing more.
 #[test]
 fn a_replica_without_its_store_is_silent() {
     let mut cluster = Cluster::new(4, 1);

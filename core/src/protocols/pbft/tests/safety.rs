@@ -76,7 +76,7 @@ fn quorums_that_share_no_honest_replica_let_a_lying_primary_split_the_others() {
     breaks_without(Rule::PbftQuorum, 1, 1_000, || equivocates(&[3, 4]));
 }
 
-/// TRAPS 29. §4.2: prepares and commits "match the pre-prepare": same view, number and digest.
+/// Trap 29. §4.2: prepares and commits "match the pre-prepare": same view, number and digest.
 #[test]
 fn votes_for_another_batch_are_not_counted() {
     breaks_without(Rule::PbftVotesMatchDigest, 1, 1_000, || equivocates(&[3, 4]));
@@ -134,7 +134,7 @@ fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Ta
     })
 }
 
-/// TRAPS 29: a commit before prepared proves nothing to the next view.
+/// Trap 29: a commit before prepared proves nothing to the next view.
 #[test]
 fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
     breaks_without(Rule::PbftCommitAfterPrepared, 9, 3_000, || {
@@ -149,7 +149,7 @@ fn a_view_change_without_what_was_prepared_loses_what_is_committed() {
     breaks_without(Rule::PbftViewChangeKeepsPrepared, 9, 3_000, || commits_reach_one_alone(|_| false));
 }
 
-/// TRAPS 28. §4.4: backups verify 𝒪 "by performing a computation similar to the one used by the primary".
+/// Trap 28. §4.4: backups verify 𝒪 "by performing a computation similar to the one used by the primary".
 #[test]
 fn a_new_view_that_leaves_out_what_is_prepared_is_refused() {
     breaks_without(Rule::PbftNewViewFollows, 2, 4_000, || {

@@ -1,4 +1,4 @@
-//! Bugs that others have shipped (TRAPS 27 to 31), as far as `safety` and `liveness` do not show them.
+//! Bugs that others have shipped (traps 27 to 31), as far as `safety` and `liveness` do not show them.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<ViewChange> {
     Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
-/// TRAPS 27: low watermarks differ among view changes.
+/// Trap 27: low watermarks differ among view changes.
 #[test]
 fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_between() {
     let all = &[1, 2, 3];
@@ -71,7 +71,7 @@ fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_betwe
     assert_eq!(follows(&[change(1, 8, &[])], null, true).values, []);
 }
 
-/// TRAPS 27: one invalid proof makes its view change invalid, and no other one.
+/// Trap 27: one invalid proof makes its view change invalid, and no other one.
 #[test]
 fn a_view_change_with_one_proof_that_is_none_is_refused() {
     let good = prepared(0, 5, 1, &[1, 2, 3]);
@@ -93,7 +93,7 @@ fn a_view_change_with_one_proof_that_is_none_is_refused() {
     assert!(!is_well_formed(&ViewChange { stable: Some(weak), ..(*change(2, 4, &[])).clone() }));
 }
 
-/// TRAPS 27: the primary moves its window first, and its pre-prepares reach backups that have not.
+/// Trap 27: the primary moves its window first, and its pre-prepares reach backups that have not.
 #[test]
 fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     let mut cluster = Cluster::new(4, 1);
@@ -113,7 +113,7 @@ fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     cluster.assert_agreement();
 }
 
-/// TRAPS 28: what was ordered and not prepared comes to nothing with its view. It is ordered again in the next one, and the
+/// Trap 28: what was ordered and not prepared comes to nothing with its view. It is ordered again in the next one, and the
 /// client, which has asked all once, need not ask again.
 #[test]
 fn what_was_ordered_and_not_prepared_is_ordered_again_in_the_next_view() {
@@ -180,7 +180,7 @@ fn accepted(events: &[Event]) -> Vec<u64> {
     accepted.collect()
 }
 
-/// TRAPS 27: the primary moves its window first. What it orders there waits here for the next checkpoint, as far as that
+/// Trap 27: the primary moves its window first. What it orders there waits here for the next checkpoint, as far as that
 /// one opens the window.
 #[test]
 fn what_the_next_checkpoint_opens_is_kept_until_then() {
@@ -218,7 +218,7 @@ fn is_committed(events: &[Event]) -> bool {
     events.iter().any(|event| matches!(event, Event::Committed { .. }))
 }
 
-/// TRAPS 29: the primary has prepared by its pre-prepare; its prepare on top of it counts nothing.
+/// Trap 29: the primary has prepared by its pre-prepare; its prepare on top of it counts nothing.
 #[test]
 fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     let (mut replica, said) = (Alone::new(2), ordered());
@@ -231,7 +231,7 @@ fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     assert!(is_prepared(&replica.hear(4, Message::Prepare(vote(subject)))));
 }
 
-/// TRAPS 29: commits that come first wait until the batch is prepared here.
+/// Trap 29: commits that come first wait until the batch is prepared here.
 #[test]
 fn commits_count_once_the_batch_is_prepared() {
     let (mut replica, said) = (Alone::new(2), ordered());
@@ -243,7 +243,7 @@ fn commits_count_once_the_batch_is_prepared() {
     assert!(is_committed(&replica.hear(3, Message::Prepare(vote(subject)))));
 }
 
-/// TRAPS 30: a request that a client repeats after a view change is executed once, and answered the same.
+/// Trap 30: a request that a client repeats after a view change is executed once, and answered the same.
 #[test]
 fn a_request_that_is_ordered_twice_is_executed_once() {
     let mut cluster = Cluster::new(4, 1);
@@ -324,7 +324,7 @@ fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     assert_eq!(cluster.node(4).replica.replica().waiting, 0);
 }
 
-/// TRAPS 30: what clients were told is part of what a checkpoint proves.
+/// Trap 30: what clients were told is part of what a checkpoint proves.
 #[test]
 fn a_checkpoint_proves_the_results_that_clients_were_told() {
     let mut with = Cluster::new(4, 1);
@@ -335,7 +335,7 @@ fn a_checkpoint_proves_the_results_that_clients_were_told() {
     assert_ne!(Hash256::of(&machine.snapshot()), Hash256::of(&forgetful.snapshot()));
 }
 
-/// TRAPS 31: nothing of a far view or number is kept.
+/// Trap 31: nothing of a far view or number is kept.
 #[test]
 fn messages_of_far_views_and_numbers_take_no_memory() {
     let mut replica = Alone::new(2);

@@ -90,7 +90,7 @@ fn an_edge_elsewhere_gets_its_part_of_the_entries_from_its_feeder() {
     assert!(kinds.ends_with(&[EntryKind::Elided, EntryKind::Command]), "{kinds:?}");
 }
 
-/// PROTOCOLS: a follower feeds committed entries only; promotion rests on the leader's own match.
+/// A follower feeds committed entries only; promotion rests on the leader's own match.
 #[test]
 fn a_learner_elsewhere_gets_what_is_committed_and_is_promoted_once_it_has_caught_up() {
     let mut cluster = two_zones(|config| config.max_entries_per_append = 1);

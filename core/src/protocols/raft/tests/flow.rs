@@ -98,7 +98,7 @@ fn a_window_full_of_entries_is_told_too() {
     assert!(cluster.noted(1, |event| *event == Event::WindowFull { follower: n(3), limit: Limit::Entries(2) }));
 }
 
-/// TRAPS: what is counted as uncommitted must be released by the commit, or the leader refuses for ever.
+/// Trap: what is counted as uncommitted must be released by the commit, or the leader refuses for ever.
 #[test]
 fn too_many_uncommitted_bytes_are_refused_until_they_are_committed() {
     for (bound, expected) in [(100, vec![3]), (FAR, vec![])] {

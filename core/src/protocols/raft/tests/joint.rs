@@ -42,7 +42,7 @@ fn an_election_while_joint_needs_both_halves() {
     }
 }
 
-/// TRAPS: a recovered joint configuration is left before it is committed under both halves.
+/// Trap: a recovered joint configuration is left before it is committed under both halves.
 #[test]
 fn a_recovered_joint_configuration_is_left_only_once_both_halves_have_committed_it() {
     let mut cluster = swapping(&[]);
@@ -86,7 +86,7 @@ fn a_leader_outside_of_the_new_configuration_does_not_count_itself() {
     assert!(cluster.noted(1, |e| matches!(e, Event::BecameFollower { reason: FollowerReason::Removed, .. })));
 }
 
-/// TRAPS: a snapshot may demote a voter. n3 was away while it was taken out and came back as a learner, and the log
+/// Trap: a snapshot may demote a voter. n3 was away while it was taken out and came back as a learner, and the log
 /// that says so is gone.
 #[test]
 fn a_voter_that_learns_from_a_snapshot_that_it_is_a_learner_never_campaigns() {

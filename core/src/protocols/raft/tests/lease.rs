@@ -127,7 +127,7 @@ fn without_check_quorum_a_restarted_node_votes_at_once() {
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
 }
 
-/// TRAPS 6 and 7 with all guards together: check-quorum and pre-vote never block each other for ever. A leader that
+/// Trap 6 and 7 with all guards together: check-quorum and pre-vote never block each other for ever. A leader that
 /// lost its quorum steps down, and a node that was ahead in terms is led again.
 #[test]
 fn check_quorum_and_pre_vote_do_not_deadlock() {
@@ -160,7 +160,7 @@ fn a_lease_read_takes_no_message_and_ends_with_the_lease() {
     assert_eq!(cluster.read_at(1, by_round), Some(1));
 }
 
-/// TRAPS 15: the lease runs from the sending of the round and not from its answer.
+/// Trap 15: the lease runs from the sending of the round and not from its answer.
 #[test]
 fn answers_that_took_long_leave_a_short_lease() {
     for rule_on in [true, false] {

@@ -106,7 +106,7 @@ fn a_change_waits_for_the_one_before_it() {
     }
 }
 
-/// TRAPS: a leader changes members before it has committed in its own term.
+/// Trap: a leader changes members before it has committed in its own term.
 #[test]
 fn a_new_leader_changes_members_only_after_a_commit_of_its_own() {
     for rule_on in [true, false] {
@@ -148,7 +148,7 @@ fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
     assert_eq!(refused(&cluster, 2), Some(ChangeRefusal::NotLeader { leader: Some(n(1)) }));
 }
 
-/// Thesis §4.2.2; TRAPS: a removed leader keeps leading.
+/// Thesis §4.2.2; trap: a removed leader keeps leading.
 #[test]
 fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
     let mut cluster = Cluster::new(3);
@@ -164,7 +164,7 @@ fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
     cluster.elect(2);
 }
 
-/// TRAPS: removing one of two nodes strands the other.
+/// Trap: removing one of two nodes strands the other.
 #[test]
 fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
     for leader in [1, 2] {
@@ -182,7 +182,7 @@ fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
     }
 }
 
-/// Thesis §4.2.2; TRAPS: removing one of two nodes strands the other. The leader that leaves is the only one with
+/// Thesis §4.2.2; trap: removing one of two nodes strands the other. The leader that leaves is the only one with
 /// the entry that removes it, and steps down before it is committed: nobody else can win.
 #[test]
 fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
@@ -208,7 +208,7 @@ fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
     }
 }
 
-/// TRAPS: the automatic leave of a joint configuration is lost when the leader steps down.
+/// Trap: the automatic leave of a joint configuration is lost when the leader steps down.
 #[test]
 fn the_next_leader_leaves_the_joint_configuration_of_the_one_before() {
     for rule_on in [true, false] {
@@ -276,7 +276,7 @@ fn a_restart_with_other_settings_acts_on_the_members_of_the_store() {
     assert_eq!(cluster.members(1), [vec![1, 2], vec![], vec![]]);
 }
 
-/// TRAPS: a learner that does not know yet that it is a voter must vote.
+/// Trap: a learner that does not know yet that it is a voter must vote.
 #[test]
 fn a_voter_that_takes_itself_for_a_learner_votes() {
     let mut cluster = with_learner(|_| {});

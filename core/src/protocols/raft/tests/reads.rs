@@ -33,7 +33,7 @@ fn a_deposed_leader_does_not_answer() {
     }
 }
 
-/// TRAPS 14; §6.4, step 1: a new leader's commit index may lag behind what the leader before it committed.
+/// Trap 14; §6.4, step 1: a new leader's commit index may lag behind what the leader before it committed.
 #[test]
 fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
     for rule_on in [true, false] {

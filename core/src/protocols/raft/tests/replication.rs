@@ -214,7 +214,7 @@ fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
     }
 }
 
-/// TRAPS: a commit in an unsynced log, where there is one node only (etcd#14370).
+/// Trap: a commit in an unsynced log, where there is one node only (etcd#14370).
 #[test]
 fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
     for rule_on in [true, false] {

@@ -144,7 +144,7 @@ fn a_restarted_node_goes_on_after_its_snapshot() {
     assert_eq!(cluster.node(3).applied, [(LogIndex(6), Term(1))]);
 }
 
-/// TRAPS: a restart between installing the snapshot and truncating the log.
+/// Trap: a restart between installing the snapshot and truncating the log.
 #[test]
 fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -247,7 +247,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
     }
 }
 
-/// TRAPS: a follower stuck in snapshot state after lost messages.
+/// Trap: a follower stuck in snapshot state after lost messages.
 #[test]
 fn a_transfer_goes_on_after_any_part_or_answer_is_lost() {
     for rule_on in [true, false] {

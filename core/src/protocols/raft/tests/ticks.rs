@@ -1,4 +1,4 @@
-//! Log time passes by entries alone (PROTOCOLS: "a leader with a due expiry appends a tick").
+//! Log time passes by entries alone (a leader with a due expiry appends a tick).
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;

@@ -66,7 +66,7 @@ fn a_transfer_to_a_silent_node_is_given_up_after_an_election_timeout() {
     }
 }
 
-/// TRAPS 19: the flag does not survive a step-down.
+/// Trap 19: the flag does not survive a step-down.
 #[test]
 fn a_leader_that_is_elected_again_takes_proposals() {
     let mut cluster = led();
@@ -81,7 +81,7 @@ fn a_leader_that_is_elected_again_takes_proposals() {
     assert_eq!(cluster.terms(1).len(), before + 1);
 }
 
-/// TRAPS 15: a lease does not survive the order to campaign, also where the transfer is given up.
+/// Trap 15: a lease does not survive the order to campaign, also where the transfer is given up.
 #[test]
 fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
     for rule_on in [true, false] {
@@ -104,7 +104,7 @@ fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
     }
 }
 
-/// TRAPS 9: a heartbeat of the old leader does not make the target fall back.
+/// Trap 9: a heartbeat of the old leader does not make the target fall back.
 #[test]
 fn a_late_heartbeat_of_the_old_leader_does_not_stop_the_target() {
     let mut cluster = led();

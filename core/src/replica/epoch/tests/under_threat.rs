@@ -72,7 +72,7 @@ fn assert_terms_rise(cluster: &Cluster<Replica>) {
     assert!(terms.is_sorted(), "terms rise over eras and epochs: {terms:?}");
 }
 
-/// PROTOCOLS, "Hybrid", 6: "changes are refused from threat *medium* up". It waits, and costs nobody a term.
+/// docs/hybrid.md, 6: changes are refused from threat *medium* up. It waits, and costs nobody a term.
 #[test]
 fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
     let mut cluster = mindful(1);

@@ -18,7 +18,7 @@ fn what_is_asked_is_done_by_all_in_two_rounds() {
     assert!(cluster.nodes.values().all(|node| node.replica.term().0 == 0));
 }
 
-/// PROTOCOLS, "Hybrid", 2: a silent leader is left, and its successor goes on.
+/// docs/hybrid.md, 2: a silent leader is left, and its successor goes on.
 #[test]
 fn a_silent_leader_is_left() {
     let mut cluster = Cluster::new(4, 1);
@@ -119,7 +119,7 @@ fn whenever_it_crashes_a_new_leader_begins_one_term() {
     }
 }
 
-/// TRAPS 26: a replica that has lost its disk has forgotten what it said, and says nothing more.
+/// Trap 26: a replica that has lost its disk has forgotten what it said, and says nothing more.
 #[test]
 fn a_replica_without_its_store_is_silent() {
     let mut cluster = Cluster::new(4, 1);

@@ -134,7 +134,7 @@ fn halves_that_do_not_hear_each_other_are_no_quorums() {
     });
 }
 
-/// PROTOCOLS, "Hybrid": one acknowledgement round at 2f+1 is not enough. The leader lies: what three have acknowledged
+/// docs/hybrid.md: one acknowledgement round at 2f+1 is not enough. The leader lies: what three have acknowledged
 /// is shown to one of them, and the votes of the other three show nothing of it.
 #[test]
 fn one_round_of_acknowledgements_loses_what_it_has_committed() {
@@ -380,7 +380,7 @@ fn one_liars_wishes_move_nobody() {
     });
 }
 
-/// TRAPS 31: a leader that serves one client and not another is left all the same.
+/// Trap 31: a leader that serves one client and not another is left all the same.
 #[test]
 fn only_the_execution_of_the_oldest_request_moves_the_timer() {
     stops_without(Rule::HybridTimerOfOneRequest, |mut cluster| {
@@ -402,7 +402,7 @@ fn only_the_execution_of_the_oldest_request_moves_the_timer() {
     });
 }
 
-/// TRAPS 31, 35: whatever a liar floods, what is kept of it is bounded.
+/// Trap 31, 35: whatever a liar floods, what is kept of it is bounded.
 #[test]
 fn a_flood_of_words_takes_no_memory() {
     let mut cluster = Cluster::new(4, 1);

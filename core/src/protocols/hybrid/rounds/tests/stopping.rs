@@ -109,7 +109,7 @@ fn stopped_run(mut cluster: Cluster, seed: u64) -> u64 {
     executed.iter().map(|(sequence, _)| sequence.0).max().unwrap_or(0)
 }
 
-/// PROTOCOLS, "Hybrid", 4 and 7; TRAPS 38.
+/// docs/hybrid.md, 4; trap 38.
 #[test]
 fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_say() {
     let committed: u64 = (0..300).map(|seed| stopped_run(Cluster::new(4, seed), seed)).sum();
@@ -132,7 +132,7 @@ fn a_replica_that_has_stopped_acknowledges_nothing_more() {
     assert!(!run(Cluster::without(4, 1, Rule::HybridStopEndsAcks)));
 }
 
-/// PROTOCOLS, "Hybrid", 4: it "ends all acknowledgements of that instance, also after a restart".
+/// docs/hybrid.md, 4: it ends all acknowledgements of that instance, also after a restart.
 #[test]
 fn nor_does_it_after_a_restart() {
     let mut cluster = Cluster::new(4, 1);
