@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quorumscope_core::protocols::raft::Rule;
-use quorumscope_lab::exhaust::{Bounds, Counterexample, Figures, Search, Standing};
+use quorumscope_lab::exhaust::{Bounds, Counterexample, Figures, Search, SearchStatus};
 use quorumscope_lab::scenario::rule;
 use serde::Serialize;
 
@@ -161,9 +161,9 @@ fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> End {
     let limit = arguments.max_seconds.map(Duration::from_secs);
     let end = loop {
         match search.advance(PIECE) {
-            Standing::Exhausted => break End::Exhausted,
-            Standing::Violated => break End::Violated,
-            Standing::Running => {}
+            SearchStatus::Exhausted => break End::Exhausted,
+            SearchStatus::Violated => break End::Violated,
+            SearchStatus::Running => {}
         }
         let figures = search.figures();
         bar.set_position(figures.states);

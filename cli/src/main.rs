@@ -27,16 +27,16 @@ use failure::Failure;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Examples and exit codes for `--help`.
-const AFTER_HELP: &str = "To begin with:
+const AFTER_HELP: &str = "Examples:
   quorumscope run tests/scenarios/leader-lost.toml
   quorumscope explore --protocol raft
 
 Exit codes:
-  0  done, and all that was expected held
-  1  something failed
+  0  success
+  1  an expectation or a property failed
   2  bad input
-  3  the environment
-  4  undecided: nothing failed, and a check ran out of its budget before it could tell";
+  3  an error of the environment, such as a file that cannot be written
+  4  undecided: nothing failed, but a check ran out of its budget";
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]

@@ -109,7 +109,7 @@ impl Show {
             if !self.is_asked_for(record, message.as_ref(), records) {
                 continue;
             }
-            let line = narrate::line(record, lookup).map(|line| line.text);
+            let line = narrate::line(record, protocol, lookup).map(|line| line.text);
             if line.is_none() && !self.is_told(&record.body) {
                 continue;
             }

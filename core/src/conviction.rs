@@ -53,8 +53,8 @@ pub enum Offence {
     /// `DiemBFT` v4: gave a view up and kept back a certificate that it had seen when it voted. The highest certificate
     /// is durable before the vote leaves and never falls below that, and no vote follows a timeout of its view.
     HidCertificate,
-    /// The hybrid's two rounds: acknowledged two histories at one place of one term. What an honest replica has
-    /// acknowledged last, and the links that it stands on, are durable before it says so.
+    /// In the hybrid's two rounds, it acknowledged two histories at one sequence number in one term. An honest replica
+    /// stores its acknowledgement and the links before it sends it.
     TwoHistories,
     /// The hybrid: named a prepare certificate, and then voted in a later term or stopped without it or a higher one.
     /// The certificate is durable before it is named, its rank never falls, and no word in a term follows a vote in a

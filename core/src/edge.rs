@@ -30,7 +30,8 @@ pub fn entry_for(ranges: &[u64], entry: &Arc<Entry>) -> Arc<Entry> {
     elided.map_or_else(|| Arc::clone(entry), Arc::new)
 }
 
-/// The entry without its body; `None` where it is no command of a session, which everybody gets.
+/// The entry without its payload. `None` if it is not a session's command, because every node needs such entries in
+/// full.
 #[must_use]
 pub fn without_body(entry: &Entry) -> Option<Entry> {
     if entry.kind != EntryKind::Command {

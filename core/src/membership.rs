@@ -105,7 +105,7 @@ impl Membership {
         sorted && apart && edges && self.edges.len() <= MAX_MEMBERS && !self.voters.is_empty()
     }
 
-    /// What a joint configuration becomes: the outgoing half has no say any more (Raft paper §6).
+    /// The configuration after the joint one, without the outgoing voters (Raft paper §6).
     #[must_use]
     pub fn left(&self) -> Self {
         Self { outgoing: Vec::new(), ..self.clone() }

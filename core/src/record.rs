@@ -272,7 +272,7 @@ pub enum Body {
     },
     /// An operator asked the node for a snapshot.
     SnapshotAsked,
-    /// What became of a request that was answered early, by the oracle's count.
+    /// The outcome of a request that was answered early, by the oracle's count.
     EarlyJudged {
         /// Whose request.
         client: ClientId,
@@ -282,7 +282,7 @@ pub enum Body {
         index: LogIndex,
         /// In that leader's term.
         term: Term,
-        /// What became of it.
+        /// The outcome.
         fate: Fate,
     },
     /// The node is Byzantine from now on. Checkers ignore its state.
@@ -337,7 +337,7 @@ impl Body {
     }
 }
 
-/// What became of a request that was answered before a quorum had it.
+/// The outcome of a request that was answered before a quorum had it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
     /// Not decided: it is not yet safe.

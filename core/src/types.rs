@@ -72,7 +72,7 @@ impl fmt::Display for Term {
     }
 }
 
-/// So many bits of a term count within an instance; those above are the instance's number.
+/// The low bits of a term count within an instance. The remaining bits hold the instance number.
 const TERM_BITS: u32 = 32;
 const TERM_MASK: u64 = (1 << TERM_BITS) - 1;
 

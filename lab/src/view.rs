@@ -119,7 +119,7 @@ pub struct NodeView {
     pub writing_since: Option<Time>,
     /// Messages that wait for a write, by the record that sent them.
     pub waiting: LiteMap<RecordId, WaitingMessage>,
-    /// Digest of its state machine, and the index it stands at.
+    /// The applied index and the digest of its state machine.
     pub state: Option<(LogIndex, quorumscope_core::types::Digest)>,
 }
 
@@ -242,7 +242,7 @@ pub struct OperationView {
     pub heard: Vec<Heard>,
     /// When the client made up its mind, and what it believes; `None` while it waits.
     pub told: Option<(Time, Verdict, String)>,
-    /// What became of it where it was answered early.
+    /// The outcome, if it was answered early.
     pub early: Option<Fate>,
 }
 

@@ -37,7 +37,7 @@ pub(crate) enum Act {
         /// 1 for the first try.
         attempt: u32,
         /// What.
-        request: Asking,
+        request: RequestKind,
     },
     /// The client has made up its mind.
     Tell {
@@ -52,7 +52,7 @@ pub(crate) enum Act {
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asking {
+pub(crate) enum RequestKind {
     /// A command, through the log.
     Propose(Proposal),
     /// A question beside it.
@@ -249,8 +249,10 @@ impl Client {
     fn ask(&self, number: RequestNumber, open: &Open) -> Act {
         let (client, payload) = (self.id, open.payload.clone());
         let request = match open.how {
-            Some(how) => Asking::Read(ReadRequest { client, number, how, query: payload }),
-            None => Asking::Propose(Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload }),
+            Some(how) => RequestKind::Read(ReadRequest { client, number, how, query: payload }),
+            None => {
+                RequestKind::Propose(Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload })
+            }
         };
         Act::Ask { to: open.to, text: open.text.clone(), attempt: open.attempt, request }
     }

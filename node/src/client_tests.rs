@@ -21,10 +21,10 @@ fn applied(answer: &SessionAnswer) -> Outcome {
 fn asked(acts: &[Act]) -> Vec<(NodeId, u64, u32)> {
     acts.iter()
         .filter_map(|act| match act {
-            Act::Ask { to, attempt, request: Asking::Propose(proposal), .. } => {
+            Act::Ask { to, attempt, request: RequestKind::Propose(proposal), .. } => {
                 Some((*to, proposal.number.0, *attempt))
             }
-            Act::Ask { to, attempt, request: Asking::Read(read), .. } => Some((*to, read.number.0, *attempt)),
+            Act::Ask { to, attempt, request: RequestKind::Read(read), .. } => Some((*to, read.number.0, *attempt)),
             Act::Tell { .. } => None,
         })
         .collect()

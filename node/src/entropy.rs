@@ -17,7 +17,7 @@ pub fn random_seed() -> Result<u64, NoEntropy> {
     Ok(u64::from_le_bytes(bytes))
 }
 
-/// A secret of 128 bits that may stand in a URL.
+/// A URL-safe secret of 128 bits.
 ///
 /// # Errors
 /// The operating system has no randomness to give.

@@ -30,7 +30,7 @@ mod output;
 use effects::names_edges;
 pub use output::Report;
 use output::State;
-pub(crate) use output::{Made, Output};
+pub(crate) use output::{FinishedSnapshot, Output};
 
 /// A log of this size takes no more commands until a snapshot shortens it: a node's whole state must fit into one
 /// frame, and what is not committed stays in the log.
@@ -267,9 +267,9 @@ impl<P: Recordable> Executor<P> {
     }
 
     /// A snapshot of a state is made.
-    pub(crate) fn on_snapshot_made(&mut self, made: Made) {
+    pub(crate) fn on_snapshot_made(&mut self, made: FinishedSnapshot) {
         let now = self.read_clock();
-        let Made { index, digest, data } = made;
+        let FinishedSnapshot { index, digest, data } = made;
         let first = self.record(None, Body::SnapshotTaken { index, bytes: data.len() as u64 });
         self.step(now, first, Input::SnapshotTaken { index, digest, data });
     }

@@ -31,12 +31,12 @@ pub struct NoHooks;
 impl Hooks for NoHooks {}
 
 /// Hooks, and what they were told last.
-pub(crate) struct Told<H> {
+pub(crate) struct Notifier<H> {
     hooks: H,
     last: NodeStatus,
 }
 
-impl<H: Hooks> Told<H> {
+impl<H: Hooks> Notifier<H> {
     pub(crate) fn new(hooks: H) -> Self {
         Self { hooks, last: NodeStatus::default() }
     }

@@ -16,7 +16,7 @@ use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Question, Records, 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::client::{Act, Asking, Client};
+use crate::client::{Act, Client, RequestKind};
 use crate::clock::{Clock, unix_now_us};
 use crate::entropy::{NoEntropy, random_seed};
 use crate::executor::Report;
@@ -114,10 +114,10 @@ impl Host {
 /// One node of the host's own.
 struct Owned {
     store: MemoryStore<HardState>,
-    state: Existence,
+    state: Lifecycle,
 }
 
-enum Existence {
+enum Lifecycle {
     Down,
     /// Killed; its connection's end is awaited, so that nothing of it is recorded after its crash.
     Ending {
@@ -159,7 +159,7 @@ impl Owner {
             cluster: Some(id),
         };
         let own = |node: &NodeId| {
-            (*node, Owned { store: MemoryStore::formatted(id, *node, &voters), state: Existence::Down })
+            (*node, Owned { store: MemoryStore::formatted(id, *node, &voters), state: Lifecycle::Down })
         };
         Ok(Self {
             clock: Clock::since_epoch(epoch_unix_us),
@@ -206,8 +206,8 @@ impl Owner {
                 },
                 Some((node, answer)) = asked.recv() => {
                     let report = match self.nodes.get(&node).map(|owned| &owned.state) {
-                        Some(Existence::Running { node, .. }) => node.report().await,
-                        Some(Existence::Down | Existence::Ending { .. }) | None => None,
+                        Some(Lifecycle::Running { node, .. }) => node.report().await,
+                        Some(Lifecycle::Down | Lifecycle::Ending { .. }) | None => None,
                     };
                     // The caller may have gone.
                     let _ = answer.send(report);
@@ -220,15 +220,15 @@ impl Owner {
 
     fn next_deadline(&self) -> Option<Mono> {
         let ending = self.nodes.values().filter_map(|owned| match owned.state {
-            Existence::Ending { until, .. } => Some(until),
-            Existence::Down | Existence::Running { .. } => None,
+            Lifecycle::Ending { until, .. } => Some(until),
+            Lifecycle::Down | Lifecycle::Running { .. } => None,
         });
         ending.chain(self.client.next_deadline()).min()
     }
 
     fn on_wake(&mut self) {
         let now = self.clock.now().mono;
-        let late = |owned: &Owned| matches!(owned.state, Existence::Ending { until, .. } if until <= now);
+        let late = |owned: &Owned| matches!(owned.state, Lifecycle::Ending { until, .. } if until <= now);
         let gone: Vec<NodeId> = self.nodes.iter().filter(|(_, owned)| late(owned)).map(|(node, _)| *node).collect();
         for node in gone {
             self.on_gone(node);
@@ -299,8 +299,8 @@ impl Owner {
             match act {
                 Act::Ask { to, text, attempt, request } => {
                     let (client, number) = match &request {
-                        Asking::Propose(proposal) => (proposal.client, proposal.number),
-                        Asking::Read(read) => (read.client, read.number),
+                        RequestKind::Propose(proposal) => (proposal.client, proposal.number),
+                        RequestKind::Read(read) => (read.client, read.number),
                     };
                     let body = Body::Asked { client, number, to, operation: text, attempt };
                     let id = self.record(None, cause, body);
@@ -308,8 +308,8 @@ impl Owner {
                     // The record goes first: a node's answer must not be in the stream before the question.
                     self.publish();
                     let frame = match request {
-                        Asking::Propose(proposal) => Frame::Request(Request { to, id, proposal }),
-                        Asking::Read(request) => Frame::Read(Question { to, id, request }),
+                        RequestKind::Propose(proposal) => Frame::Request(Request { to, id, proposal }),
+                        RequestKind::Read(request) => Frame::Read(Question { to, id, request }),
                     };
                     if !self.send(&frame) {
                         let reason = DropReason::ReceiverDown;
@@ -326,8 +326,8 @@ impl Owner {
     /// A node's connection is over. Where it was killed, all that it published stands in the stream by now.
     fn on_gone(&mut self, node: NodeId) {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
-        if let Existence::Ending { order, .. } = owned.state {
-            owned.state = Existence::Down;
+        if let Lifecycle::Ending { order, .. } = owned.state {
+            owned.state = Lifecycle::Down;
             let survived = owned.store.last_ticket();
             let crashed = self.record(Some(node), None, Body::Crashed { survived });
             self.record_down(node, Some(crashed));
@@ -352,7 +352,7 @@ impl Owner {
         };
         if let Some(owned) = self.nodes.get_mut(&node) {
             let started = Node::start(settings, owned.store.clone())?;
-            owned.state = Existence::Running { node: started, paused: false };
+            owned.state = Lifecycle::Running { node: started, paused: false };
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ use crate::writer::{Written, write_batches};
 
 mod life;
 
-use life::Life;
+use life::EventLoop;
 
 /// Writes that wait for the store; beyond it the loop waits, which a store that works ends.
 const WRITE_QUEUE: usize = 1_024;
@@ -118,7 +118,7 @@ impl Node {
             let (report, written) = watch::channel(Written::default());
             // A node makes one snapshot at a time.
             let (made, snapshots) = mpsc::channel(1);
-            let life = Life::new(executor, clock, Link::keep(relay, seed), writes, made, hooks, patience);
+            let life = EventLoop::new(executor, clock, Link::keep(relay, seed), writes, made, hooks, patience);
             tokio::select! {
                 () = life.run(controls, written, snapshots) => {}
                 () = write_batches(store, queued, report) => {}
@@ -186,8 +186,8 @@ impl Node {
         answer.await.ok()?
     }
 
-    /// Asks it for other members: where the change stands in its log, or why it is refused. `None` where it does not
-    /// run. Whether an accepted change is committed or lost, its records say.
+    /// Requests a membership change. Returns its log position or the reason for refusal, or `None` if the node is not
+    /// running. The node's records show whether the change commits.
     pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorAnswer> {
         let (ask, answer) = oneshot::channel();
         self.control.send(Control::Change(change, ask)).await.ok()?;

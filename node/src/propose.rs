@@ -16,7 +16,7 @@ use crate::store::StoreError;
 /// Commands of the process that wait at one node.
 const MAX_PENDING: usize = 1_024;
 
-/// Where a command stands.
+/// A command's position in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed {
     /// At this index of the log.
@@ -28,7 +28,7 @@ pub struct Placed {
     pub result: Option<Bytes>,
 }
 
-/// Why a command does not stand anywhere, as far as this node can tell.
+/// Why a proposal failed, as far as this node can tell.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Refused: propose it at the leader.
@@ -40,7 +40,7 @@ pub enum ProposeError {
     /// Refused: too much is waiting.
     #[error("too much is waiting already; try again later")]
     Overloaded,
-    /// Refused for good.
+    /// The command exceeds the size limit.
     #[error("the command has {bytes} bytes, and an entry has at most {limit}")]
     TooLarge {
         /// Bytes of its payload.
@@ -80,7 +80,7 @@ fn known(leader: Option<NodeId>) -> String {
     leader.map_or_else(|| "it knows no leader".into(), |leader| format!("the leader that it knows is {leader}"))
 }
 
-/// Who waits for what became of a command.
+/// The channel for a proposal's outcome.
 pub(crate) type Asker = oneshot::Sender<Result<Placed, ProposeError>>;
 
 /// Commands of the process without an outcome; who was told early waits no more, and the outcome is still due.

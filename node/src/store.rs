@@ -40,10 +40,10 @@ pub enum StoreError {
 
 /// A store in memory that several starts of one node share.
 #[derive(Clone, Debug)]
-pub struct MemoryStore<H>(Arc<Mutex<Kept<H>>>);
+pub struct MemoryStore<H>(Arc<Mutex<Contents<H>>>);
 
 #[derive(Debug)]
-struct Kept<H> {
+struct Contents<H> {
     image: DiskImage<H>,
     last: Option<Ticket>,
 }
@@ -53,11 +53,11 @@ impl<H: Hard> MemoryStore<H> {
     #[must_use]
     pub fn formatted(cluster: u64, node: NodeId, voters: &[NodeId]) -> Self {
         let image = DiskImage::formatted(cluster, node, Membership::of(voters.to_vec()));
-        Self(Arc::new(Mutex::new(Kept { image, last: None })))
+        Self(Arc::new(Mutex::new(Contents { image, last: None })))
     }
 
     /// No write leaves half an image behind, so a poisoned lock still guards a whole one.
-    fn kept(&self) -> MutexGuard<'_, Kept<H>> {
+    fn kept(&self) -> MutexGuard<'_, Contents<H>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -24,7 +24,7 @@ use crate::stream::{Cursor, Next, Stream};
 /// What a room is called and who may join it.
 #[derive(Clone, Debug)]
 pub struct RoomSettings {
-    /// Stands in the page's URL.
+    /// The room's name in the page's URL.
     pub name: String,
     /// The secrets of its roles.
     pub tokens: Tokens,

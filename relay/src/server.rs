@@ -74,7 +74,7 @@ pub enum RelayError {
 
 /// What the doors share.
 #[derive(Clone, Debug)]
-struct Doors {
+struct ServerState {
     rooms: Rooms,
     places: Arc<Semaphore>,
     stop: watch::Receiver<bool>,
@@ -95,12 +95,13 @@ impl Relay {
         let rooms: BTreeMap<_, _> =
             settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room))).collect();
         let (stop, stopped) = watch::channel(false);
-        let doors = Doors { rooms: Arc::new(rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
+        let server =
+            ServerState { rooms: Arc::new(rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router = Router::new()
             .route(LIVE_PATH, any(live))
             .route(PEER_PATH, any(peer))
-            .with_state(doors)
+            .with_state(server)
             .merge(page::page(settings.page.as_deref()))
             .layer(axum::middleware::from_fn_with_state(hosts, guard::guard));
         Ok(Self { listener, address, router, stop })
@@ -132,16 +133,16 @@ impl Relay {
     }
 }
 
-async fn live(State(doors): State<Doors>, upgrade: WebSocketUpgrade) -> Response {
-    open(doors, upgrade, false)
+async fn live(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
+    open(server, upgrade, false)
 }
 
-async fn peer(State(doors): State<Doors>, upgrade: WebSocketUpgrade) -> Response {
-    open(doors, upgrade, true)
+async fn peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
+    open(server, upgrade, true)
 }
 
-fn open(doors: Doors, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
-    let Ok(place) = doors.places.try_acquire_owned() else {
+fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
+    let Ok(place) = server.places.try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the relay has as many connections as it takes\n").into_response();
     };
     let largest = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
@@ -151,7 +152,7 @@ fn open(doors: Doors, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response 
         // What cannot be written within a while ends the connection; until then one frame and its successor fit.
         .max_write_buffer_size(2 * MAX_FRAME_BYTES + 64 * 1024)
         .on_upgrade(move |socket| async move {
-            connection::serve(socket, doors.rooms, may_be_node, doors.stop).await;
+            connection::serve(socket, server.rooms, may_be_node, server.stop).await;
             drop(place);
         })
 }

@@ -60,7 +60,7 @@ impl<'a> Members<'a> {
             return Ok(Self(None));
         }
         if !value.is_object() || Array::is_array(value) {
-            return Err(format!("{} is no object with options", shown(value)));
+            return Err(format!("{} is not an object with options", shown(value)));
         }
         let names = Reflect::own_keys(value).map_err(|_| "the names of its members cannot be read")?;
         for name in names.iter() {

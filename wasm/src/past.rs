@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::{RecordId, Time};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::Scenario;
 
 use crate::shapes::RecordShape;
@@ -32,9 +33,9 @@ impl History {
 
     /// What JavaScript sees of the records after one, or of all; with their lines of a trace file if wanted.
     #[must_use]
-    pub fn shapes(&self, since: Option<RecordId>, lines: bool) -> Vec<RecordShape> {
+    pub fn shapes(&self, protocol: ProtocolName, since: Option<RecordId>, lines: bool) -> Vec<RecordShape> {
         let first = since.map_or(0, |since| self.0.partition_point(|record| record.id <= since));
-        self.0.range(first..).map(|record| RecordShape::new(record, |id| self.find(id), lines)).collect()
+        self.0.range(first..).map(|record| RecordShape::new(record, protocol, |id| self.find(id), lines)).collect()
     }
 }
 

@@ -5,8 +5,9 @@
 //! declarations stand beside the shapes they describe; the tests in JavaScript
 //! hold them together.
 
-use quorumscope_core::record::{Endpoint, Fate, Record, Role, Verdict};
+use quorumscope_core::record::{Endpoint, Fate, Record, Verdict};
 use quorumscope_core::types::{Mono, RecordId, Time};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::{face, file};
@@ -142,8 +143,13 @@ pub struct RecordShape {
 
 impl RecordShape {
     /// A record with its words; `lookup` finds the sending of messages.
-    pub fn new<'a>(record: &Record, lookup: impl Fn(RecordId) -> Option<&'a Record>, line: bool) -> Self {
-        let words = narrate::line(record, lookup);
+    pub fn new<'a>(
+        record: &Record,
+        protocol: ProtocolName,
+        lookup: impl Fn(RecordId) -> Option<&'a Record>,
+        line: bool,
+    ) -> Self {
+        let words = narrate::line(record, protocol, lookup);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),
@@ -210,7 +216,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
     NodeShape {
         id,
         liveness: liveness(node.liveness),
-        role: role(status.role),
+        role: status.role.name(),
         term: status.term.0,
         voted_for: status.voted_for.map(|node| node.to_string()),
         leader: status.leader.map(|node| node.to_string()),
@@ -278,17 +284,5 @@ fn liveness(liveness: Liveness) -> &'static str {
         Liveness::Paused => "paused",
         Liveness::Crashed => "crashed",
         Liveness::Broken => "broken",
-    }
-}
-
-fn role(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-        Role::Learner => "learner",
-        Role::Observer => "observer",
-        Role::Edge => "edge",
     }
 }

@@ -160,7 +160,8 @@ impl Simulation {
         #[wasm_bindgen(unchecked_optional_param_type = "RecordsOptions")] options: &JsValue,
     ) -> Result<JsValue, Error> {
         let wanted = convert::records_options(options)?;
-        let shapes = self.history.as_ref().map(|history| history.shapes(wanted.since, wanted.lines));
+        let protocol = self.run.scenario().protocol;
+        let shapes = self.history.as_ref().map(|history| history.shapes(protocol, wanted.since, wanted.lines));
         Ok(convert::object(&shapes.unwrap_or_default()))
     }
 

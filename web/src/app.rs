@@ -12,6 +12,7 @@ use crate::js::{self, FrameTimes, Keys, SizeWatch};
 use crate::keys;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
+use crate::parts::emits;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
 use crate::parts::help::help;
@@ -426,8 +427,7 @@ impl App {
 
     /// Covers everything until a key or a click brings it back.
     fn blank(&self) -> Html {
-        let on = self.on.clone();
-        html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={Callback::from(move |_: MouseEvent| on.emit(Action::Blank(false)))}></button> }
+        html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
     }
 
     fn stage(&self) -> Html {
@@ -488,9 +488,8 @@ impl App {
 
     /// Closes a sheet; seen only where panels are sheets.
     fn sheet_close(&self) -> Html {
-        let on = self.on.clone();
         html! {
-            <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(None)))}>{ glyph(Icon::Close) }</button>
+            <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={emits(&self.on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
         }
     }
 }

@@ -45,7 +45,7 @@ pub static ELECTION: [Page; 4] = [
             ("n4", "by = '2s'\nrole = { node = 'n4', is = 'pre-candidate' }"),
             ("n5", "by = '2s'\nrole = { node = 'n5', is = 'pre-candidate' }"),
         ],
-        why: "Its timer ran out first. It asks whether it could win (▲ P), and then for votes (◆ V). Because the lengths are random, one node mostly asks alone.",
+        why: "Its timer ran out first. It asks whether it could win (▲ P), and then for votes (◆ V). Because the lengths are random, usually only one node asks.",
         source: RAFT_5_2,
     },
     Page {
@@ -63,13 +63,13 @@ pub static ELECTION: [Page; 4] = [
         text: "Now three of the five are down. The last two can still talk to each other.",
         question: "Will one of them lead the other?",
         choices: &[(YES, "by = '600ms'\nleaders = 1"), (NO, "at = '600ms'\nleaders = 0")],
-        why: "Two votes are no majority. If two were enough, the other three could elect a leader of their own, and there would be two.",
+        why: "Two votes are not a majority. If two were enough, the other three could elect a leader of their own, and there would be two.",
         source: RAFT_5_2,
     },
     Page {
         when: "700ms",
         with: "[[step]]\nat = '700ms'\ncrash = 'leader'",
-        text: "A leader shows that it lives: the small dots are its heartbeats. In a moment it crashes, and nobody is told.",
+        text: "A leader shows that it is alive: the small dots are its heartbeats. In a moment it crashes, and nobody is told.",
         question: "What do the others do?",
         choices: &[
             ("They wait until it is back", "at = '1500ms'\nleaders = 0"),
@@ -104,7 +104,7 @@ pub static REPLICATION: [Page; 4] = [
             (YES, "by = '900ms'\ncommitted = { set = { key = 'x', value = '2' } }"),
             (NO, "at = '900ms'\nnot_committed = { set = { key = 'x', value = '2' } }"),
         ],
-        why: "Three of five have it. Nobody has to wait for the slow or the dead: a majority is enough.",
+        why: "Three of five have it. The leader does not wait for slow or crashed nodes: a majority is enough.",
         source: RAFT_5_3,
     },
     Page {
@@ -123,7 +123,7 @@ pub static REPLICATION: [Page; 4] = [
         when: "1600ms",
         with: "",
         text: "The leader has heard from no majority for a while and has stepped down. One of the three starts again. It has never seen x = 3.",
-        question: "What becomes of x = 3?",
+        question: "What happens to x = 3?",
         choices: &[
             ("It is committed", "by = '4s'\ncommitted = { set = { key = 'x', value = '3' } }"),
             ("It is lost", "at = '4s'\nnot_committed = { set = { key = 'x', value = '3' } }"),
@@ -138,13 +138,13 @@ pub static SPLIT_VOTE: [Page; 3] = [
     Page {
         when: "1ms",
         with: "",
-        text: "Four nodes. The timers of n1 and n2 run out in the same moment, and both ask for votes. n3 hears n1 first, and n4 hears n2 first. A vote that is given cannot be taken back in its term.",
+        text: "Four nodes. The timers of n1 and n2 run out in the same moment, and both ask for votes. n3 hears n1 first, and n4 hears n2 first. A node cannot change its vote within a term.",
         question: "Who leads this term?",
         choices: &[
             ("n1 or n2: two votes are enough", "by = '100ms'\nleaders = 1"),
             ("Nobody", "at = '100ms'\nleaders = 0"),
         ],
-        why: "Two of four are no majority. The term ends without a leader, and nothing is lost but time.",
+        why: "Two of four are not a majority. The term ends without a leader, and nothing is lost but time.",
         source: RAFT_5_2,
     },
     Page {
@@ -157,7 +157,7 @@ pub static SPLIT_VOTE: [Page; 3] = [
             ("One of them asks again, in a new term", "by = '3s'\nleaders = 1\nterm = { at_least = 2 }"),
             ("An operator", "at = '3s'\nleaders = 0"),
         ],
-        why: "Each node waits for a new random time. Whoever is first asks in a higher term, and there all votes are free again.",
+        why: "Each node waits for a new random time. The first to time out starts a higher term, in which every node can vote again.",
         source: RAFT_5_2,
     },
     Page {
@@ -198,7 +198,7 @@ pub static FIGURE_8: [Page; 4] = [
         when: "995ms",
         with: "[[step]]\nat = '995ms'\ndrop = { from = 'n1', for = '1ms' }\n[[step]]\nat = '996ms'\ncrash = 'n1'\n[[step]]\nat = '1s'\nheal = true\n[[step]]\nat = '1s'\nrestart = 'n5'\n[[step]]\nat = '1010ms'\ntimeout = 'n5'\n[[step]]\nat = '1060ms'\ntimeout = 'n5'",
         text: "The same moment, but now n1 crashes, and its newer entry reaches nobody. n5 comes back. Its last entry is of term 2, theirs is of term 1.",
-        question: "What stands in the place of x = old at the end?",
+        question: "Which entry is at the index of x = old in the end?",
         choices: &[
             ("x = old: a majority had it", "by = '2s'\ncommitted = { set = { key = 'x', value = 'old' } }"),
             ("The entry of n5", "at = '2s'\nleader = 'n5'\nnot_committed = { set = { key = 'x', value = 'old' } }"),
@@ -215,7 +215,7 @@ pub static FIGURE_8: [Page; 4] = [
             ("Never", "at = '1500ms'\nnot_committed = { set = { key = 'x', value = 'old' } }"),
             ("Together with the entry behind it", "by = '1500ms'\ncommitted = { set = { key = 'x', value = 'old' } }"),
         ],
-        why: "Once a majority has an entry of term 3, n5 with its term 2 cannot win any more. So a newer entry commits all that stand before it. Copies alone do not.",
+        why: "Once a majority has an entry of term 3, n5 with its term 2 cannot win any more. So a newer entry commits all entries before it. Copies alone do not.",
         source: RAFT_5_4,
     },
 ];
@@ -255,7 +255,7 @@ pub static SPLIT_BRAIN: [Page; 4] = [
             ("2: it was there first", "at = '2500ms'\nstate = { key = 'x', value = '2', on = 'old' }"),
             ("3", "by = '2500ms'\nstate = { key = 'x', value = '3', on = 'old' }"),
             (
-                "It keeps its own value until somebody merges the two",
+                "It keeps its own value until the two are merged",
                 "at = '2500ms'\nstate = { key = 'x', value = '1', on = 'old' }",
             ),
         ],
@@ -266,12 +266,12 @@ pub static SPLIT_BRAIN: [Page; 4] = [
         when: "600ms",
         with: "[rules]\n'raft.majority-quorum' = false",
         text: "The same split, with one rule switched off: two of five are enough now, for votes and for commits.",
-        question: "What becomes of x = 2 and x = 3?",
+        question: "What happens to x = 2 and x = 3?",
         choices: &[
             ("The later one wins everywhere", "at = '3s'\ninvariant = 'any'"),
             ("Both are committed, in the same place", "by = '3s'\nviolation = 'any'"),
         ],
-        why: "That is a split brain: both clients were told “done”, and one of them is wrong. Two majorities always share a node, which tells the one of the other. Two minorities need not.",
+        why: "That is a split brain: both clients were told “done”, and one of them is wrong. Two majorities always share a node, which knows of both. Two minorities need not.",
         source: "Raft paper, §5.4.3",
     },
 ];
@@ -338,7 +338,7 @@ pub static SNAPSHOT: [Page; 2] = [
                 "by = '5s'\nsnapshot = { node = 'n3', at_least = 6 }",
             ),
         ],
-        why: "The snapshot travels in parts (S). n3 puts it in the place of its log and goes on from there. Only what is committed may go into a snapshot, so nothing in it can change any more.",
+        why: "The snapshot travels in parts (S). n3 replaces its log with it and continues from there. A snapshot covers only committed entries, so its content is final.",
         source: "Raft paper, §7",
     },
     Page {
@@ -350,7 +350,7 @@ pub static SNAPSHOT: [Page; 2] = [
             ("Yes: it applies every command in order", "by = '5s'\nstate = { key = 'y', value = '1', on = 'n3' }"),
             (NO, "by = '5s'\nstate = { key = 'y', value = '2', on = 'n3' }"),
         ],
-        why: "A snapshot holds what the commands came to, not the commands. That is why it is shorter than the log.",
+        why: "A snapshot holds the resulting state, not the commands. That is why it is shorter than the log.",
         source: "Raft paper, §7",
     },
 ];
@@ -375,7 +375,7 @@ pub static PBFT: [Page; 3] = [
         text: "The same lie, with one rule switched off: two of four votes are enough now.",
         question: "Do honest replicas commit different batches?",
         choices: &[(YES, "by = '4s'\nviolation = 'agreement'"), (NO, "at = '4s'\ninvariant = 'agreement'")],
-        why: "n1 votes on both sides, and one honest replica is enough on each. Where nodes may lie, two quorums must share more nodes than lie.",
+        why: "n1 votes on both sides, and one honest replica is enough on each. Any two quorums must share at least one honest node.",
         source: "PBFT paper, §4.2",
     },
     Page {
@@ -384,7 +384,7 @@ pub static PBFT: [Page; 3] = [
         text: "The rule is on again: three of four. But now n2 lies together with n1.",
         question: "Do honest replicas commit different batches?",
         choices: &[(YES, "by = '4s'\nviolation = 'agreement'"), (NO, "at = '4s'\ninvariant = 'agreement'")],
-        why: "n1 and n2 complete a quorum with n3, and another one with n4. To bear f liars PBFT needs 3f + 1 replicas: four bear one, seven bear two.",
+        why: "n1 and n2 complete a quorum with n3, and another one with n4. To tolerate f liars, PBFT needs 3f + 1 replicas: four for one, seven for two.",
         source: "PBFT paper, §3",
     },
 ];

@@ -165,7 +165,7 @@ fn liars(arguments: &Arguments, protocol: ProtocolName, plan: &Plan) -> Result<L
     }
     match arguments.liars {
         Some(_) if plan.liars == Liars::None => Err("--liars needs --faults byzantine".into()),
-        Some(liars) if liars >= arguments.nodes => Err(format!("--liars {liars}: somebody has to be honest")),
+        Some(liars) if liars >= arguments.nodes => Err(format!("--liars {liars}: at least one node must be honest")),
         Some(liars) => Ok(Liars::Exactly(liars)),
         None => Ok(plan.liars),
     }

@@ -1,7 +1,7 @@
 //! How are hashes, keys and signatures written?
 //!
-//! Raw and without a length in compact formats, as hexadecimal text where
-//! people read. Their first four bytes stand for them in what is printed.
+//! Binary formats get raw bytes without a length. Human-readable formats get hexadecimal text. Display shows the first
+//! four bytes.
 
 use core::fmt;
 

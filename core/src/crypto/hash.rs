@@ -1,7 +1,6 @@
 //! Cryptographic hashes.
 //!
-//! Their SHA-256. [`Digest`](crate::types::Digest) tells runs apart and
-//! protects against nobody; this is what protocols with liars in them use.
+//! Byzantine protocols use SHA-256. [`Digest`](crate::types::Digest) only compares runs and is not cryptographic.
 
 use sha2::{Digest as _, Sha256};
 
@@ -14,7 +13,7 @@ pub struct Hash256(pub [u8; 32]);
 fixed!(Hash256);
 
 impl Hash256 {
-    /// Stands where nothing has been hashed; no contents are known that have it.
+    /// A placeholder with no known preimage.
     pub const ZERO: Self = Self([0; 32]);
 
     /// The hash of these bytes.

@@ -6,12 +6,9 @@
 //! takes over, and an owner that still acts under a lower one is fenced off. A
 //! controller that was asleep cannot undo what its successor did.
 //!
-//! A command that is repeated says what it said before: joins, spawns and
-//! allocations of what is there already are done, not doubled; an allocation
-//! that is repeated is renewed. The whole state goes to everybody: placement
-//! needs all of it, so there are no ranges. Where to place an agent is decided
-//! elsewhere. Membership of the protocol itself is not this module's matter. Read
-//! `command` next: what a command looks like.
+//! Commands are idempotent. A repeated join or spawn succeeds without effect, and a repeated allocation renews it. The
+//! state has no ranges, because placement needs all of it. This module decides neither placement nor the protocol's
+//! membership. Read `command` next.
 
 use std::hash::{Hash as _, Hasher as _};
 
@@ -75,7 +72,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// All names under which something stands, kind by kind.
+    /// All names that have a value, grouped by kind.
     pub(super) fn names(&self) -> Vec<String> {
         let State { nodes, agents, resources, settings, evidence, .. } = &self.state;
         let mut names = vec!["epoch".to_owned()];
@@ -225,8 +222,7 @@ impl StateMachine for Cluster {
         answer.encode()
     }
 
-    /// The node is in quarantine, for the offence, and loses [`SLASHED`] for the evidence. Nothing where nobody has
-    /// joined under its name: it is convicted all the same.
+    /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
     fn convicted(&mut self, log_time: Wall, conviction: &Conviction) {
         self.advance(log_time);
         let name = conviction.culprit.to_string();

@@ -16,7 +16,7 @@ use super::{cluster, is_word, workflow};
 /// The first byte of every question: tells it from all commands.
 pub const MARK: u8 = 0x4C;
 
-/// What stands under a name?
+/// A query for the value of a name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Look {
     machine: MachineKind,
@@ -30,7 +30,7 @@ pub enum NotAName {
     #[error("the key-value store takes get = \"x\"")]
     Store,
     /// No case can have it.
-    #[error("write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for what stands in it")]
+    #[error("write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for its parts")]
     Case,
     /// Nothing of a cluster can have it.
     #[error("write \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"")]

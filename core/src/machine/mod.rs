@@ -44,7 +44,7 @@ pub trait StateMachine: Clone + Default {
     /// Takes the place of the state with what [`StateMachine::snapshot`] wrote.
     ///
     /// # Errors
-    /// Bytes that are no state of this machine change nothing.
+    /// The bytes are not a state of this machine. The state stays unchanged.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState>;
 
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
@@ -63,7 +63,7 @@ pub trait StateMachine: Clone + Default {
     /// calls it decides how fresh the state is. A command that would change something is answered as malformed.
     fn query(&self, command: &[u8]) -> Bytes;
 
-    /// What stands under a name, for people and expectations.
+    /// The value of a name, for display and expectations.
     fn look(&self, name: &str) -> Option<String>;
 
     /// Which ranges of the state a command touches; none where it may touch all of it.
@@ -75,9 +75,9 @@ pub trait StateMachine: Clone + Default {
     fn project(&self, ranges: &[u64]) -> Self;
 }
 
-/// Bytes that are no state of the machine.
+/// The bytes are not a state of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the snapshot's bytes are no state of this machine: it was made by another version")]
+#[error("this state machine cannot read the snapshot: another version made it")]
 pub struct NotAState;
 
 /// The range that a name belongs to: all names with the same text before their first `/` share one.

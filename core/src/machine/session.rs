@@ -1,17 +1,14 @@
 //! How is a command applied exactly once?
 //!
-//! Each client has a session (thesis §6.3): results are kept for every number
-//! above the client's acknowledged low-water mark, so a retried command is
-//! answered from memory, and pipelined commands may arrive in any order. Open
-//! and close are log entries; a full table evicts the session that was used
-//! least recently, at the log entry that opens a new one, alike on all replicas.
-//! A session that nobody has used for long expires at the first entry whose log
-//! time is late enough; a local clock would expire it on one replica only.
-//! A command of a session that is not open is an error and is never executed;
-//! its client opens another session and goes on with higher numbers. A session's
-//! name is the index of the entry that opened it, and each command says it: a copy
-//! of the request that opened one may come late and open another, in which nothing
-//! is executed that was asked for in the first.
+//! Each client has a session (thesis §6.3). It keeps the result of every request above the client's acknowledged
+//! low-water mark. A retry gets the stored result, and pipelined commands may arrive in any order.
+//!
+//! Log entries open and close sessions. Opening one in a full table evicts the least recently used. An idle session
+//! expires by log time, so all replicas expire it at the same entry. A command without an open session fails and never
+//! executes. Its client opens a new session and continues with higher numbers.
+//!
+//! Each command names its session by the index of the opening entry. A late duplicate of that entry therefore opens a
+//! different session, in which old commands cannot execute.
 //!
 //! What replicas ask for under their own keys needs no session: that a node is
 //! convicted of a lie ([`decided`]). A convicted node stays in this state,
@@ -203,7 +200,7 @@ impl<S: StateMachine> Sessions<S> {
     /// Takes the place of state and sessions with what [`Sessions::snapshot`] wrote.
     ///
     /// # Errors
-    /// Bytes that are no state of this machine change nothing.
+    /// The bytes are not a state of this machine. The state stays unchanged.
     pub fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
         let ((sessions, machine), rest): ((BTreeMap<ClientId, Session>, &[u8]), _) =
             postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
@@ -224,7 +221,7 @@ impl<S: StateMachine> Sessions<S> {
         self
     }
 
-    /// Log time passes, by an entry that is no command: sessions and what the machine holds may expire.
+    /// Advances log time without a command. Sessions and values may expire.
     pub fn advance(&mut self, log_time: Wall) {
         self.expire_sessions(log_time);
         self.machine.advance(log_time);
@@ -319,7 +316,7 @@ impl<S: StateMachine> Sessions<S> {
         SessionAnswer::Result(Bytes::new())
     }
 
-    /// Applies a command entry whose body was left out: it concerns other ranges, and the session all the same.
+    /// Applies an elided command, which updates only its session.
     pub fn skip(&mut self, index: LogIndex, log_time: Wall, client: ClientId, number: RequestNumber, payload: &[u8]) {
         self.advance(log_time);
         if let Some(LeftOut { session, acknowledged, .. }) = LeftOut::decode(payload) {

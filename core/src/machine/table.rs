@@ -1,8 +1,7 @@
 //! An ordered map for the state machines.
 //!
-//! A sorted list of boxes: it costs a page far less code than a tree. A new name
-//! moves what stands behind it, 32 bytes each; names that rise move nothing.
-//! Keys of a store, of which there may be many more, are in a tree.
+//! A sorted vector needs far less wasm code than a tree. An insertion moves 32 bytes for each later element. The
+//! key-value store uses a tree, because it can have many more keys.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +30,7 @@ impl<V> Table<V> {
         self.find(name).ok().map(|at| &mut *self.0[at].1)
     }
 
-    /// Puts a thing under a name, in the place of what stood there.
+    /// Inserts or replaces a value.
     pub(super) fn insert(&mut self, name: String, thing: V) {
         match self.find(&name) {
             Ok(at) => *self.0[at].1 = thing,

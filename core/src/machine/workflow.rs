@@ -57,7 +57,7 @@ pub enum Change {
     Custom(String, String),
 }
 
-/// A text that is no command of this machine.
+/// The text is not a command of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "write \"create case c1 open\", \"update case c1 v2 done\", \"apply policy c1 v3 strict\", \
@@ -90,7 +90,7 @@ impl Command {
         postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
     }
 
-    /// Reads a command back; names that are no words are refused.
+    /// Decodes a command. Each name must be a single word.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;
@@ -190,7 +190,7 @@ impl Case {
 }
 
 impl Workflow {
-    /// All names under which something stands, case by case.
+    /// All names that have a value, grouped by case.
     pub(super) fn names(&self) -> Vec<String> {
         let mut names = Vec::new();
         for (name, case) in self.cases.iter() {

@@ -1,6 +1,6 @@
 //! The effect buffer.
 //!
-//! In one buffer, which the executor reuses for every step.
+//! The executor reuses one buffer for every step.
 
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ impl<M, H, E> Effects<M, H, E> {
         self.list.push(Effect::Snapshot { index });
     }
 
-    /// Puts the durable snapshot in the place of the state.
+    /// Replaces the state with the durable snapshot.
     #[inline]
     pub fn restore(&mut self, index: LogIndex) {
         self.list.push(Effect::Restore { index });

@@ -1,7 +1,6 @@
 //! Answers to operator requests.
 //!
-//! An operator who asks for a reconfiguration or a leadership transfer is answered like a
-//! client: at once whether the node does it, and later what has come of it.
+//! A reconfiguration or leadership transfer gets two answers: whether the node accepts it, and later its outcome.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,11 +24,11 @@ pub enum OperatorAnswer {
     },
     /// Nothing was appended.
     ChangeRefused(ChangeRefusal),
-    /// What became of the change that was accepted at this index.
+    /// The outcome of the change that was accepted at this index.
     ChangeOver {
         /// Its former position.
         index: LogIndex,
-        /// What became of it.
+        /// The outcome.
         fate: ChangeFate,
     },
     /// The leader takes no more proposals until the other one leads.

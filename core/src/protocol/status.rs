@@ -26,6 +26,22 @@ pub enum Role {
     Edge,
 }
 
+impl Role {
+    /// The name in scenario files and in the JavaScript interface.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "follower",
+            Self::PreCandidate => "pre-candidate",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Learner => "learner",
+            Self::Observer => "observer",
+            Self::Edge => "edge",
+        }
+    }
+}
+
 /// A node's observable state, apart from its log and hard state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Status<D> {

@@ -191,7 +191,7 @@ pub enum CommandOf<A: Addressing> {
         /// Whom it is meant for, nodes and clients; nobody named: the run's seed decides.
         against: A::Ends,
     },
-    /// This client asks, in the place of the one that acts by hand otherwise.
+    /// A request from this client instead of the default one.
     Ask {
         /// Which client.
         client: ClientId,

@@ -47,7 +47,7 @@ impl Default for Limits {
     }
 }
 
-/// What becomes of a bundle that arrives.
+/// The pool's decision on an incoming bundle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// It waits from now on.

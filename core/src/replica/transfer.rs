@@ -1,12 +1,9 @@
 //! State transfer.
 //!
-//! It has the proof of a checkpoint and asks anybody for the snapshot's bytes,
-//! chunk by chunk, each time for what follows the bytes that it has: a lost
-//! chunk is asked for again, and another replica goes on where one falls silent.
-//! Nothing is believed before all bytes are here and have the proven hash; where
-//! they do not, all of them go, and the next attempt takes all its bytes from
-//! one replica, so that a liar spoils one attempt and not every one (PBFT §5.3.2
-//! has trees of pages instead). The proven length bounds the memory.
+//! A replica with a checkpoint certificate requests the snapshot chunk by chunk. It repeats lost requests and changes
+//! peers after a timeout. It accepts the snapshot only if the complete bytes match the certified hash. After a mismatch
+//! it starts again with a single peer for each attempt, so a liar cannot spoil them all. (PBFT §5.3.2 uses trees of
+//! pages instead.) The certified length bounds the memory.
 //!
 //! Left out: when to ask (the protocol's timers), and the installation.
 

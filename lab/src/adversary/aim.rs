@@ -1,9 +1,7 @@
 //! Validation of a trick's targets.
 //!
-//! A liar's victims are named, or drawn. Tricks that are done to all alike have
-//! none; twins part the other nodes, so that some have to be left for the first
-//! copy; a censor closes its ears to clients. What would do nothing is refused:
-//! a run that shows no harm from it would say nothing.
+//! A step names a liar's victims, or the seed picks them. Twins must leave some nodes for the first copy, and a censor
+//! needs a client. The laboratory refuses a trick that could have no effect, because such a run would test nothing.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;

@@ -13,28 +13,28 @@ use quorumscope_core::replica::Checkpoint;
 use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, Seen, Sorted, proof};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Deceive, Means, Trick};
+use super::{Attacker, Deceive, Trick};
 
 impl<P: Instance + Deceive> Deceive for Epochs<P> {
-    fn lie(trick: Trick, message: &P::Message, means: &mut Means<'_, Self>) -> Option<Vec<P::Message>> {
+    fn lie(trick: Trick, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
         match P::see(message) {
-            Seen::Own(message) => in_epoch(0, means, |means| P::lie(trick, message, means)),
+            Seen::Own(message) => in_epoch(0, attacker, |attacker| P::lie(trick, message, attacker)),
             Seen::Later(epoch, message) => {
-                let lies = in_epoch(epoch, means, |means| P::lie(trick, message, means))?;
+                let lies = in_epoch(epoch, attacker, |attacker| P::lie(trick, message, attacker))?;
                 Some(lies.into_iter().map(|lie| P::later(epoch, lie)).collect())
             }
             Seen::Epoch(message) => {
-                let lies = about_epochs(trick, message, means)?;
+                let lies = about_epochs(trick, message, attacker)?;
                 Some(lies.into_iter().map(P::about_epochs).collect())
             }
         }
     }
 
-    fn retort(trick: Trick, heard: &P::Message, means: &mut Means<'_, Self>) -> Vec<(NodeId, P::Message)> {
+    fn retort(trick: Trick, heard: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
         match P::see(heard) {
-            Seen::Own(message) => in_epoch(0, means, |means| P::retort(trick, message, means)),
+            Seen::Own(message) => in_epoch(0, attacker, |attacker| P::retort(trick, message, attacker)),
             Seen::Later(epoch, message) => {
-                let said = in_epoch(epoch, means, |means| P::retort(trick, message, means)).into_iter();
+                let said = in_epoch(epoch, attacker, |attacker| P::retort(trick, message, attacker)).into_iter();
                 said.map(|(to, message)| (to, P::later(epoch, message))).collect()
             }
             Seen::Epoch(_) => Vec::new(),
@@ -58,42 +58,42 @@ impl<P: Instance + Deceive> Deceive for Epochs<P> {
 }
 
 /// With what an instance of this epoch is lied to.
-fn in_epoch<P, T>(epoch: u64, means: &mut Means<'_, Epochs<P>>, lie: impl FnOnce(&mut Means<'_, P>) -> T) -> T
+fn in_epoch<P, T>(epoch: u64, attacker: &mut Attacker<'_, Epochs<P>>, lie: impl FnOnce(&mut Attacker<'_, P>) -> T) -> T
 where
     P: Instance,
 {
-    let config = P::in_epoch(means.config, epoch, means.plan.quorum.voters(), None);
-    let (plan, me, memory) = (means.plan, means.me, means.memory);
-    lie(&mut Means { config: &config, plan, me, rng: means.rng, memory })
+    let config = P::in_epoch(attacker.config, epoch, attacker.plan.quorum.voters(), None);
+    let (plan, me, memory) = (attacker.plan, attacker.me, attacker.memory);
+    lie(&mut Attacker { config: &config, plan, me, rng: attacker.rng, memory })
 }
 
 fn about_epochs<P: Instance>(
     trick: Trick,
     message: &Message,
-    means: &mut Means<'_, Epochs<P>>,
+    attacker: &mut Attacker<'_, Epochs<P>>,
 ) -> Option<Vec<Message>> {
-    let domain = P::setting(means.config).domain_of(epoch_of(message));
+    let domain = P::setting(attacker.config).domain_of(epoch_of(message));
     match (trick, message) {
         (Trick::OtherCluster, Message::EndVote(vote)) => {
             let there = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
-            let signature = means.sign(&proof::statement(&vote.checkpoint, &there));
+            let signature = attacker.sign(&proof::statement(&vote.checkpoint, &there));
             Some(vec![Message::EndVote(Box::new(EndVote { signature, ..**vote }))])
         }
         (Trick::Forge, Message::EndVote(vote)) => {
             let state = Checkpoint { bytes: vote.checkpoint.bytes ^ 1, ..vote.checkpoint };
-            let signature = means.sign(&proof::statement(&state, &domain));
+            let signature = attacker.sign(&proof::statement(&state, &domain));
             let false_vote = Message::EndVote(Box::new(EndVote { checkpoint: state, signature, ..**vote }));
-            Some(vec![false_vote, false_proof(vote, &domain, means), message.clone()])
+            Some(vec![false_vote, false_proof(vote, &domain, attacker), message.clone()])
         }
         (_, Message::EndVote(_) | Message::Proofs(_) | Message::Here { .. }) => None,
     }
 }
 
 /// The liars alone are said to vote from now on, and all to have signed that.
-fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, means: &mut Means<'_, Epochs<P>>) -> Message {
-    let members = Membership::of(means.plan.liars.clone());
+fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
+    let members = Membership::of(attacker.plan.liars.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };
-    let certificate = means.certificate(|_| proof::statement(&checkpoint, domain));
+    let certificate = attacker.certificate(|_| proof::statement(&checkpoint, domain));
     Message::Proofs(vec![Arc::new(EpochProof { epoch: vote.epoch, checkpoint, members, certificate })])
 }
 

@@ -1,7 +1,6 @@
 //! Tricks that work in every protocol.
 //!
-//! Messages are left out, delayed, said again, repeated, and spoiled. What is
-//! done to replies is here too: they are the same in all protocols.
+//! They drop, delay, replay, repeat and corrupt messages, and falsify replies to clients.
 
 use quorumscope_core::crypto::Signer;
 use quorumscope_core::replica::Reply;
@@ -10,7 +9,7 @@ use quorumscope_core::types::Span;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Deceive, Liar, Said, Trick, place};
+use super::{Deceive, Liar, Outgoing, Trick, place};
 
 /// How late delayed messages are.
 const LATE: (Span, Span) = (Span::from_millis(1), Span::from_millis(800));
@@ -26,8 +25,8 @@ pub(super) fn pass<P: Deceive>(
     liar: &mut Liar<P>,
     config: &P::Config,
     trick: Trick,
-    said: Said<P::Message>,
-    next: &mut Vec<Said<P::Message>>,
+    said: Outgoing<P::Message>,
+    next: &mut Vec<Outgoing<P::Message>>,
     done: &mut dyn FnMut(Trick),
 ) {
     match trick {
@@ -38,11 +37,11 @@ pub(super) fn pass<P: Deceive>(
         Trick::Delay if liar.rng.below(2) == 0 => {
             done(trick);
             let late = Span(said.late.0 + liar.rng.span(LATE).0);
-            next.push(Said { late, ..said });
+            next.push(Outgoing { late, ..said });
         }
         Trick::Replay if liar.rng.below(4) == 0 => {
             let again = liar.memory.get(place(&mut liar.rng, liar.memory.len())).cloned();
-            let again = again.map(|message| Said { message, ..said.clone() });
+            let again = again.map(|message| Outgoing { message, ..said.clone() });
             next.push(said);
             if let Some(again) = again {
                 done(trick);
@@ -52,7 +51,7 @@ pub(super) fn pass<P: Deceive>(
         Trick::Corrupt if liar.rng.below(4) == 0 => {
             if let Some(message) = P::corrupted(&said.message, &mut liar.rng) {
                 done(trick);
-                next.push(Said { message, ..said });
+                next.push(Outgoing { message, ..said });
             }
         }
         Trick::Repeat if liar.rng.below(8) == 0 => {
@@ -78,13 +77,13 @@ pub(super) fn pass<P: Deceive>(
         | Trick::FalseOpening
         | Trick::FalseEnd => {
             let lies = if is_always_told(trick) || liar.rng.below(2) == 0 {
-                P::lie(trick, &said.message, &mut liar.means(config))
+                P::lie(trick, &said.message, &mut liar.attacker(config))
             } else {
                 None
             };
             let Some(lies) = lies else { return next.push(said) };
             done(trick);
-            next.extend(lies.into_iter().map(|message| Said { message, ..said.clone() }));
+            next.extend(lies.into_iter().map(|message| Outgoing { message, ..said.clone() }));
         }
     }
 }
@@ -135,7 +134,7 @@ pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng:
 }
 
 impl<P: Deceive> Liar<P> {
-    /// What a client is told in the place of a reply; `None` where that is the truth.
+    /// A false reply for the client; `None` if the liar sends the true one.
     pub(crate) fn replies(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
         if !self.plan.has(Trick::FalseReply) || self.rng.below(2) == 0 {
             return None;

@@ -82,7 +82,7 @@ impl Plan {
 
 /// A message that leaves a liar.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Said<M> {
+pub(crate) struct Outgoing<M> {
     /// To whom.
     pub(crate) to: NodeId,
     /// What.
@@ -94,7 +94,7 @@ pub(crate) struct Said<M> {
 }
 
 /// What a lie is made with.
-pub(crate) struct Means<'a, P: Protocol> {
+pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) config: &'a P::Config,
     pub(crate) plan: &'a Plan,
     pub(crate) me: NodeId,
@@ -115,7 +115,7 @@ impl<M> Memory<M> for VecDeque<M> {
     }
 }
 
-impl<P: Protocol> Means<'_, P> {
+impl<P: Protocol> Attacker<'_, P> {
     /// This node's signature where a liar has its key, and otherwise one that is made up.
     pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
         match self.plan.signers.iter().find(|(node, _)| *node == of) {
@@ -165,12 +165,12 @@ pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
 /// The lies of one protocol. A crash-tolerant protocol keeps the defaults, which never lie.
 pub(crate) trait Deceive: Recordable {
     /// The messages that replace one of the liar's own; `None` if the trick does not change it.
-    fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Means<'_, Self>) -> Option<Vec<Self::Message>> {
+    fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
         None
     }
 
     /// The messages that the liar sends in response to one that it received.
-    fn retort(_trick: Trick, _heard: &Self::Message, _means: &mut Means<'_, Self>) -> Vec<(NodeId, Self::Message)> {
+    fn retort(_trick: Trick, _heard: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 
@@ -203,14 +203,14 @@ pub(crate) struct Liar<P: Protocol> {
     pub(crate) broken: bool,
 }
 
-/// What became of a message that a liar has heard.
-pub(crate) struct Heard<M> {
+/// A received message after the liar has filtered it.
+pub(crate) struct Incoming<M> {
     /// What the protocol inside is to hear; nothing where it was censored.
     pub(crate) message: Option<M>,
     /// Whether the second copy hears it.
     pub(crate) second: bool,
     /// What is said at once.
-    pub(crate) retorts: Vec<Said<M>>,
+    pub(crate) retorts: Vec<Outgoing<M>>,
 }
 
 impl<P: Deceive> Liar<P> {
@@ -242,9 +242,9 @@ impl<P: Deceive> Liar<P> {
     pub(crate) fn says(
         &mut self,
         config: &P::Config,
-        said: Said<P::Message>,
+        said: Outgoing<P::Message>,
         done: &mut dyn FnMut(Trick),
-    ) -> Vec<Said<P::Message>> {
+    ) -> Vec<Outgoing<P::Message>> {
         if self.copy.is_some() && !self.is_twin_of(said.to) && said.second != self.plan.is_against(said.to) {
             return Vec::new(); // The other copy talks to that one.
         }
@@ -272,7 +272,7 @@ impl<P: Deceive> Liar<P> {
         message: P::Message,
         of_second: bool,
         done: &mut dyn FnMut(Trick),
-    ) -> Heard<P::Message> {
+    ) -> Incoming<P::Message> {
         let second = if self.is_twin_of(from) { of_second } else { self.copy.is_some() && self.plan.is_against(from) };
         if P::is_memorable(&message) {
             self.remember(&message);
@@ -280,9 +280,9 @@ impl<P: Deceive> Liar<P> {
         let plan = Arc::clone(&self.plan);
         let mut retorts = Vec::new();
         for trick in &plan.tricks {
-            for (to, message) in P::retort(*trick, &message, &mut self.means(config)) {
+            for (to, message) in P::retort(*trick, &message, &mut self.attacker(config)) {
                 done(*trick);
-                retorts.push(Said { to, message, late: Span(0), second });
+                retorts.push(Outgoing { to, message, late: Span(0), second });
             }
         }
         let message = if plan.has(Trick::Censor) {
@@ -294,7 +294,7 @@ impl<P: Deceive> Liar<P> {
         } else {
             Some(message)
         };
-        Heard { message, second, retorts }
+        Incoming { message, second, retorts }
     }
 
     /// Whether a client's own request is taken.
@@ -302,8 +302,8 @@ impl<P: Deceive> Liar<P> {
         !self.plan.censors(client)
     }
 
-    fn means<'a>(&'a mut self, config: &'a P::Config) -> Means<'a, P> {
-        Means { config, plan: &self.plan, me: self.me, rng: &mut self.rng, memory: &self.memory }
+    fn attacker<'a>(&'a mut self, config: &'a P::Config) -> Attacker<'a, P> {
+        Attacker { config, plan: &self.plan, me: self.me, rng: &mut self.rng, memory: &self.memory }
     }
 
     fn remember(&mut self, message: &P::Message) {

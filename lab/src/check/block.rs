@@ -39,7 +39,7 @@ impl Value {
     }
 }
 
-/// One operation, or some that stand side by side in every order.
+/// Operations that are adjacent in every linearization.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
     /// What the first one must find; `None` for any value.

@@ -1,10 +1,8 @@
 //! Checks of agreement, validity and integrity.
 //!
-//! Agreement, validity and integrity, as every protocol owes them whose nodes
-//! may lie. Only honest nodes are watched; what liars hold or say is no matter.
-//! An entry counts as decided once an honest node believes it committed, or has
-//! it in its log: it has put it there on a certificate. Logs of honest nodes are equal as far as they
-//! go, hold nothing that no client sent, and lose nothing.
+//! The checker watches only honest nodes. An entry counts as decided once an honest node considers it committed or
+//! appends it to its log. Honest logs must agree on their common prefix, contain only requests that clients sent, and
+//! lose nothing.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What became of commands that were answered before a quorum had them?
+//! The outcomes of commands that were answered early.
 //!
 //! An early answer names index and term. The oracle's commits judge it: it is
 //! *safe* once the request is committed, at that index or anywhere else (a copy
@@ -6,9 +6,7 @@
 //! committed at that index and the request nowhere. Until then it is open. A
 //! late copy makes what was lost safe again, never the other way round.
 //!
-//! That something is lost is no violation: the client was told that it was not
-//! safe. For the search of an order (`linearizable`) such an operation stays
-//! open until its result comes.
+//! Losing such a command is not a violation. For `linearizable`, the operation stays open until its result arrives.
 
 use litemap::LiteMap;
 use quorumscope_core::record::Fate;
@@ -31,7 +29,7 @@ pub trait Committed {
     }
 }
 
-/// An early answer, and what became of it.
+/// An early answer and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Judged {
     /// Whose request.
@@ -42,7 +40,7 @@ pub struct Judged {
     pub index: LogIndex,
     /// In that leader's term.
     pub term: Term,
-    /// What became of it.
+    /// The outcome.
     pub fate: Fate,
 }
 

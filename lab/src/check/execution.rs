@@ -102,7 +102,7 @@ pub(crate) fn describe(entry: &Entry) -> String {
     if instance == 0 { format!("{what} ({own})") } else { format!("{what} ({own} of instance {instance})") }
 }
 
-/// Two different entries in a sentence: what sets them apart stands in it.
+/// Describes two entries so that their difference shows.
 pub(crate) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
     let (first, second) = (describe(one), describe(other));
     if first != second {

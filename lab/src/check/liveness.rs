@@ -1,11 +1,9 @@
 //! Does the cluster work again soon after the faults end?
 //!
-//! Raft promises progress only while "broadcastTime ≪ electionTimeout ≪ MTBF"
-//! (Raft paper §5.6), and protocols whose nodes may lie only once messages
-//! arrive in time again (PBFT §4.5). So progress is judged after *calm* begins:
-//! all links mended, all nodes that will return up, no more loss. From then on a
-//! request must be answered within a bound that the protocol's timers give; in
-//! Raft a leader must stand as well.
+//! Raft promises progress only while "broadcastTime ≪ electionTimeout ≪ MTBF" (Raft paper §5.6), and protocols whose
+//! nodes may lie only once messages arrive in time again (PBFT §4.5). So progress is judged after *calm* begins: all
+//! links mended, all nodes that will return up, no more loss. From then on a request must be answered within a bound
+//! that the protocol's timers give; in Raft a leader must also exist.
 
 use quorumscope_core::quorum::faulty;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -32,14 +30,14 @@ pub fn with_a_switch(bound: Span) -> Span {
     Span(bound.0.saturating_mul(2))
 }
 
-/// A calm, and what must come of it.
+/// A period without faults, and the progress that it requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calm {
     /// When the last fault ended.
     pub begins: Time,
     /// How long the cluster may take.
     pub within: Span,
-    /// Where a leader must stand: how long a hand-over of leadership may take at that very instant.
+    /// If a leader is required: the extra time allowed for a leadership transfer in progress.
     pub hand_over: Option<Span>,
 }
 

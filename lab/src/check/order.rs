@@ -86,7 +86,7 @@ struct Choice {
 }
 
 /// A choice that was made, and how to undo it.
-struct Made {
+struct Decision {
     choice: Choice,
     before: Value,
     others: Vec<Choice>,
@@ -137,7 +137,7 @@ impl<'a> Search<'a> {
         if self.demand.iter().any(is_short) {
             return Some(false);
         }
-        let mut order: Vec<Made> = Vec::new();
+        let mut order: Vec<Decision> = Vec::new();
         let mut led_nowhere: BTreeSet<([u64; 2], Value)> = BTreeSet::new();
         let mut choices = self.choices(left)?;
         while self.must > 0 {
@@ -145,13 +145,13 @@ impl<'a> Search<'a> {
                 let before = self.value;
                 self.settle(choice);
                 let next = self.choices(left)?;
-                order.push(Made { choice, before, others: core::mem::replace(&mut choices, next) });
+                order.push(Decision { choice, before, others: core::mem::replace(&mut choices, next) });
                 // Where there is no choice, the place before it is remembered.
                 if choices.len() > 1 && !led_nowhere.insert((self.settled, self.value)) {
                     choices.clear();
                 }
             } else {
-                let Some(Made { choice, before, others }) = order.pop() else { return Some(false) };
+                let Some(Decision { choice, before, others }) = order.pop() else { return Some(false) };
                 self.undo(choice, before);
                 choices = others;
             }

@@ -1,6 +1,6 @@
 //! What are the properties called?
 //!
-//! These names stand in violations, scenario files and on the page.
+//! Violations, scenario files and the page use these names.
 
 use crate::protocols::ProtocolName;
 
@@ -28,7 +28,7 @@ pub const LOG_TIME: &str = "Log time passes";
 pub const AGREEMENT: &str = "Agreement";
 /// What honest nodes decide was sent by the client that it names.
 pub const VALIDITY: &str = "Validity";
-/// An honest node decides one index after the other, each once and for good.
+/// An honest node decides each index once, in order.
 pub const INTEGRITY: &str = "Integrity";
 /// Whom honest nodes record as convicted has lied.
 pub const NO_HONEST_CONVICTED: &str = "No conviction of the honest";

@@ -37,7 +37,7 @@ use crate::view::Violation;
 
 /// An entry as some log held it first.
 #[derive(Clone, Debug)]
-struct Seen {
+struct FirstCopy {
     entry: Arc<Entry>,
     /// Term of the entry before it.
     before: Term,
@@ -53,7 +53,7 @@ pub struct RaftChecks {
     /// The term that a node leads.
     leading: LiteMap<NodeId, Term>,
     /// By index: every entry that any log ever held.
-    seen: Arc<Vec<Vec<Seen>>>,
+    seen: Arc<Vec<Vec<FirstCopy>>>,
     execution: Execution,
     /// The whole state where each edge stands.
     edges: LiteMap<NodeId, Arc<Shadow>>,
@@ -220,7 +220,7 @@ impl RaftChecks {
             if seen.len() <= slot {
                 seen.resize_with(slot + 1, Vec::new);
             }
-            seen[slot].push(Seen { entry: Arc::clone(entry), before, by: node });
+            seen[slot].push(FirstCopy { entry: Arc::clone(entry), before, by: node });
             return self.log_time_after(node, entry, before);
         };
         let (index, term, by) = (entry.index, entry.term, known.by);

@@ -1,8 +1,6 @@
 //! The bounds of the search.
 //!
-//! Everything that could go on for ever has a bound. What lies within all of
-//! them is explored to the last state; what lies beyond is not, and nothing is
-//! said of it.
+//! The search visits every state within the bounds. It says nothing about states beyond them.
 
 use quorumscope_core::protocols::raft::{Config, Rule, RuleKind, Switches};
 use quorumscope_core::types::NodeId;
@@ -14,17 +12,16 @@ pub struct Bounds {
     pub nodes: u8,
     /// No election begins a term above this one.
     pub terms: u8,
-    /// So many commands of clients reach a leader, at any time.
+    /// The maximum number of client commands.
     pub commands: u8,
-    /// So many crashes, each followed by a restart.
+    /// The maximum number of crashes. A restart follows each.
     pub crashes: u8,
-    /// So many of them lose the store as well.
+    /// The maximum number of crashes that lose the store.
     pub lost_stores: u8,
-    /// So many messages are on their way from one node to another; what does not fit is lost, or takes the place of
-    /// another.
+    /// The capacity of each link. A further message is lost or replaces another.
     pub in_flight: u8,
-    /// So many writes of one node wait for its disk, and one with as many does nothing until one is durable. 0: each
-    /// write is durable before anything else happens to the node, unless it crashes right before.
+    /// The maximum number of pending writes at a node. A node at the limit waits. With 0, each write completes before
+    /// the node's next input, unless the node crashes.
     pub pending: u8,
     /// At most this many entries in one append.
     pub batch: u8,

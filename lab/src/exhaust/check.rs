@@ -54,7 +54,7 @@ impl Past {
         }
         if let Some(term) = outcome.elected {
             if self.led & 1 << term != 0 {
-                return Some((ELECTION_SAFETY, format!("{node} is elected in t{term}, and somebody was before")));
+                return Some((ELECTION_SAFETY, format!("{node} is elected in t{term}, which already had a leader")));
             }
             self.led |= 1 << term;
             let earlier = self.committed.iter().take_while(|committed| committed.in_term < term);

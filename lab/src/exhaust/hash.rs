@@ -1,10 +1,9 @@
 //! State hashing and lookup.
 //!
-//! A state is known by 128 bits of a hash of its projection. Among a hundred
-//! million states the chance that two different ones share them is about one in
-//! 10²². The hash is two chains of multiplications with different constants; it
-//! is no protection against anybody. `Index` numbers hashes in the order in
-//! which they came: sixteen bytes for each, and four for each slot of its table.
+//! A state is known by 128 bits of a hash of its projection. Among a hundred million states the chance that two
+//! different ones share them is about one in 10²². The hash is two chains of multiplications with different constants;
+//! it is not cryptographic. `Index` numbers hashes in the order in which they came: sixteen bytes for each, and four
+//! for each slot of its table.
 
 use std::hash::{Hash, Hasher};
 

@@ -49,7 +49,7 @@ pub(super) fn small(number: u64) -> u8 {
 
 /// What can happen to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Happening {
+pub(super) enum NodeInput {
     /// Its timer fires.
     TimesOut,
     /// A client's command reaches it.
@@ -148,7 +148,7 @@ impl Local {
 
     /// The node after `what`, and what followed. A disk in lockstep finishes every write before anything else
     /// happens; with a `cut` the node crashes after so many of them, before the next one is on the disk.
-    pub(super) fn after(&self, config: &Config<Switches>, what: &Happening, disk: Disk) -> (Self, Outcome) {
+    pub(super) fn after(&self, config: &Config<Switches>, what: &NodeInput, disk: Disk) -> (Self, Outcome) {
         let (mut next, mut outcome) = self.happens(config, what);
         let Disk::Lockstep { cut } = disk else { return (next, outcome) };
         while !next.writes.is_empty() {
@@ -161,31 +161,31 @@ impl Local {
         (next, outcome)
     }
 
-    fn happens(&self, config: &Config<Switches>, what: &Happening) -> (Self, Outcome) {
+    fn happens(&self, config: &Config<Switches>, what: &NodeInput) -> (Self, Outcome) {
         let mut next = self.clone();
         let mut outcome = Outcome::default();
         match what {
-            Happening::TimesOut => {
+            NodeInput::TimesOut => {
                 next.mono = next.raft.next_deadline().unwrap_or(next.mono).max(next.mono);
                 next.step(Input::DeadlineReached, &mut outcome);
             }
-            Happening::Command(number) => {
+            NodeInput::Command(number) => {
                 let (client, number) = (ClientId(1), RequestNumber(u64::from(*number)));
                 let (class, tags, payload) = (Class::Critical, Tags::new(), bytes::Bytes::new());
                 next.step(Input::Propose(vec![Proposal { client, number, class, tags, payload }]), &mut outcome);
             }
-            Happening::Syncs => next.sync(&mut outcome),
-            Happening::Crashes { kept } => {
+            NodeInput::Syncs => next.sync(&mut outcome),
+            NodeInput::Crashes { kept } => {
                 for pending in self.writes.iter().take(usize::from(*kept)) {
                     outcome.apply(&mut next.image, &pending.write);
                 }
                 next = Self::start(config, self.raft.id(), next.image, self.mono);
             }
-            Happening::LosesStore => {
+            NodeInput::LosesStore => {
                 let empty = DiskImage { incarnation: self.image.incarnation, ..DiskImage::empty() };
                 next = Self::start(config, self.raft.id(), empty, self.mono);
             }
-            Happening::Receives { from, message } => {
+            NodeInput::Receives { from, message } => {
                 next.step(Input::Receive { from: *from, message: message.clone() }, &mut outcome);
             }
         }

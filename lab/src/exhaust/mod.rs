@@ -24,4 +24,4 @@ mod tests;
 
 pub use bounds::{Bounds, BoundsError};
 pub use check::OWN_INVARIANT;
-pub use search::{Counterexample, Figures, Search, Standing};
+pub use search::{Counterexample, Figures, Search, SearchStatus};

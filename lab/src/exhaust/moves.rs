@@ -1,8 +1,7 @@
 //! The encoding of transitions, and their cost against the bounds.
 //!
-//! A move is a node and a happening as a number among few, so that its outcome
-//! is a look-up and a path through millions of worlds fits the memory. What
-//! follows from a move is in `cluster`, how it is told to people in `tell`.
+//! A move encodes a node and an input as a small number. Its outcome is then a table lookup, and millions of paths fit
+//! in memory. `cluster` applies moves, and `tell` describes them.
 
 use super::local::small;
 

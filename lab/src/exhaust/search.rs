@@ -14,7 +14,7 @@ use super::tell;
 
 /// How far a search is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum SearchStatus {
     /// There is more to explore.
     Running,
     /// Every state within the bounds was seen, and no property breaks.
@@ -106,17 +106,17 @@ impl Search {
     }
 
     /// Explores at least `states` more states, or to the end.
-    pub fn advance(&mut self, states: u32) -> Standing {
+    pub fn advance(&mut self, states: u32) -> SearchStatus {
         for _ in 0..states {
             if self.found.is_some() {
-                return Standing::Violated;
+                return SearchStatus::Violated;
             }
             if self.at == self.level_numbers.len() && !self.descend() {
-                return Standing::Exhausted;
+                return SearchStatus::Exhausted;
             }
             self.explore_one();
         }
-        if self.found.is_some() { Standing::Violated } else { Standing::Running }
+        if self.found.is_some() { SearchStatus::Violated } else { SearchStatus::Running }
     }
 
     /// Goes on to the next level. Returns whether it has any states.

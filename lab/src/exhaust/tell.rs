@@ -13,7 +13,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
 
 use super::cluster::Model;
-use super::local::{Brief, Happening, Local};
+use super::local::{Brief, Local, NodeInput};
 use super::moves::Move;
 
 /// One step between two worlds.
@@ -73,15 +73,15 @@ fn happens_first(model: &Model, before: &[u32], taken: Move) -> String {
     let id = NodeId(u32::from(taken.node) + 1);
     let pending = model.local(before[usize::from(taken.node)]).pending();
     match model.happening(taken.act) {
-        Happening::TimesOut => format!("{id}: its timer fires"),
-        Happening::Command(number) => format!("{id}: command {number} arrives"),
-        Happening::Syncs => format!("{id}: its disk finishes a write"),
-        Happening::Crashes { .. } if pending == 0 => format!("{id}: crashes and starts again"),
-        Happening::Crashes { kept } => {
+        NodeInput::TimesOut => format!("{id}: its timer fires"),
+        NodeInput::Command(number) => format!("{id}: command {number} arrives"),
+        NodeInput::Syncs => format!("{id}: its disk finishes a write"),
+        NodeInput::Crashes { .. } if pending == 0 => format!("{id}: crashes and starts again"),
+        NodeInput::Crashes { kept } => {
             format!("{id}: crashes with {kept} of {pending} unfinished writes on its disk, and starts again")
         }
-        Happening::LosesStore => format!("{id}: crashes, its store is lost, and it starts again"),
-        Happening::Receives { from, message } => format!("{id}: gets {} of {from}", describe(&message)),
+        NodeInput::LosesStore => format!("{id}: crashes, its store is lost, and it starts again"),
+        NodeInput::Receives { from, message } => format!("{id}: gets {} of {from}", describe(&message)),
     }
 }
 
@@ -154,15 +154,6 @@ fn describe(message: &Message) -> String {
             };
             format!("AppendEntriesReply({}, {outcome})", reply.term)
         }
-        Message::PreVote(_)
-        | Message::PreVoteReply(_)
-        | Message::InstallSnapshot(_)
-        | Message::InstallSnapshotReply(_)
-        | Message::ReadIndex(_)
-        | Message::ReadIndexReply(_)
-        | Message::FeedEdge(_)
-        | Message::Relay(_)
-        | Message::Relayed(_)
-        | Message::TimeoutNow(_) => format!("{message:?}"),
+        _ => format!("{message:?}"),
     }
 }

@@ -10,14 +10,14 @@ use quorumscope_core::types::NodeId;
 
 use super::check::OWN_INVARIANT;
 use super::cluster::{Model, Next};
-use super::local::{Disk, Happening, Local, Outcome};
+use super::local::{Disk, Local, NodeInput, Outcome};
 use super::*;
 use crate::check::property::{ELECTION_SAFETY, LEADER_COMPLETENESS, STATE_MACHINE_SAFETY};
 
-fn finish(search: &mut Search) -> Standing {
+fn finish(search: &mut Search) -> SearchStatus {
     loop {
         match search.advance(10_000) {
-            Standing::Running => {}
+            SearchStatus::Running => {}
             standing => return standing,
         }
     }
@@ -57,7 +57,7 @@ fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
 fn with_all_rules_on_no_order_of_events_breaks_a_property() {
     for bounds in small_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
-        assert_eq!(finish(&mut search), Standing::Exhausted, "{bounds:?}: {:?}", search.counterexample());
+        assert_eq!(finish(&mut search), SearchStatus::Exhausted, "{bounds:?}: {:?}", search.counterexample());
         let figures = search.figures();
         assert!(figures.states > 1_000 && figures.waiting == 0, "{bounds:?}: {figures:?}");
         assert_eq!(search.counterexample(), None);
@@ -68,7 +68,7 @@ fn with_all_rules_on_no_order_of_events_breaks_a_property() {
 fn a_missing_rule_is_found_by_a_shortest_counterexample() {
     for (bounds, property, steps) in broken_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
-        assert_eq!(finish(&mut search), Standing::Violated, "{bounds:?}");
+        assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
         let found = search.counterexample().expect("a violation has a way to it");
         assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
     }
@@ -79,7 +79,7 @@ fn a_missing_rule_is_found_by_a_shortest_counterexample() {
 fn figure_8_is_found_within_four_terms() {
     let rules_off = vec![Rule::CommitOwnTermOnly];
     let mut search = Search::new(Bounds { terms: 4, commands: 0, rules_off, ..Bounds::default() }).expect("valid");
-    assert_eq!(finish(&mut search), Standing::Violated);
+    assert_eq!(finish(&mut search), SearchStatus::Violated);
     let found = search.counterexample().expect("a violation has a way to it");
     assert_eq!((found.property, found.steps.len()), (LEADER_COMPLETENESS, 18), "{found:#?}");
 }
@@ -90,13 +90,13 @@ fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
     for (bounds, property, steps) in broken_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         search.keep_idle_messages();
-        assert_eq!(finish(&mut search), Standing::Violated, "{bounds:?}");
+        assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
         let found = search.counterexample().expect("a violation has a way to it");
         assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
     }
     let mut search = Search::new(Bounds { terms: 1, crashes: 1, ..Bounds::default() }).expect("valid bounds");
     search.keep_idle_messages();
-    assert_eq!(finish(&mut search), Standing::Exhausted);
+    assert_eq!(finish(&mut search), SearchStatus::Exhausted);
 }
 
 /// Two worlds with one key are the same up to the nodes' names, so their futures are: the names, and everything
@@ -186,25 +186,25 @@ fn nodes_with_one_projection_behave_alike() {
 }
 
 /// Some of what can happen to a node, within three terms and two commands.
-fn happenings(local: &Local, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec<Happening> {
+fn happenings(local: &Local, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec<NodeInput> {
     let node = local.raft.id();
     let leads = local.raft.role() == Role::Leader;
-    let mut list = vec![Happening::Crashes { kept: rng.below(u64::from(local.pending()) + 1) as u8 }];
+    let mut list = vec![NodeInput::Crashes { kept: rng.below(u64::from(local.pending()) + 1) as u8 }];
     if local.pending() > 0 {
-        list.push(Happening::Syncs);
+        list.push(NodeInput::Syncs);
     }
     if local.pending() < 3 {
         if leads || local.raft.current_term().0 < 3 {
-            list.push(Happening::TimesOut);
+            list.push(NodeInput::TimesOut);
         }
         if leads && local.log().len() < 4 {
-            list.push(Happening::Command(1 + rng.below(2) as u8));
+            list.push(NodeInput::Command(1 + rng.below(2) as u8));
         }
         let inbox = &messages[node.0 as usize - 1];
         for _ in 0..inbox.len().min(6) {
             let message = inbox[rng.below(inbox.len() as u64) as usize].clone();
             let from = NodeId((node.0 + rng.below(2) as u32) % 3 + 1);
-            list.push(Happening::Receives { from, message });
+            list.push(NodeInput::Receives { from, message });
         }
     }
     list
@@ -216,7 +216,7 @@ fn a_counterexample_reads_as_a_list_of_steps() {
     let mut search = Search::new(bounds).expect("valid bounds");
     finish(&mut search);
     let found = search.counterexample().expect("two leaders");
-    assert_eq!(found.detail, "n2 is elected in t1, and somebody was before");
+    assert_eq!(found.detail, "n2 is elected in t1, which already had a leader");
     assert!(found.steps[0].starts_with("n1: its timer fires; leader in t1; votes for n1; log [t1]"), "{found:#?}");
     assert!(!found.property.contains(OWN_INVARIANT));
 }

@@ -11,7 +11,7 @@ use quorumscope_core::types::{Digest, Time};
 use crate::check::linearizable::{self, Verdict};
 use crate::check::property;
 use crate::scenario::{LINEARIZABILITY_BUDGET, Run, Scenario, ScenarioError};
-use crate::sim::{Coverage, Standing};
+use crate::sim::{ActiveFaults, Coverage};
 use crate::view::Violation;
 
 /// What a run came to.
@@ -32,7 +32,7 @@ pub struct Outcome {
     /// What the run exercised.
     pub coverage: Coverage,
     /// The faults that stood when the calm had lasted as long as progress may take; `None` where nothing was judged.
-    pub in_calm: Option<Standing>,
+    pub in_calm: Option<ActiveFaults>,
 }
 
 /// What went wrong first.
@@ -77,7 +77,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         && scenario.settings.sweep(scenario.protocol).promises_progress(scenario.network.latency.1)
     {
         run.run_until(calm.deadline());
-        in_calm = Some(run.simulation().standing());
+        in_calm = Some(run.simulation().active_faults());
         // Leadership may be on its way from one node to the next at that very instant.
         let goes_on = !run.finished();
         if let Some(hand_over) = calm.hand_over {

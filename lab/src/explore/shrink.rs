@@ -1,19 +1,16 @@
 //! Which is the shortest scenario that still breaks the same property?
 //!
-//! Steps are dropped in halves, quarters and so on down to one, then in pairs
-//! (a crash goes with its restart), clients and their operations are reduced,
-//! and what happens after the violation is cut off. A candidate counts only if
-//! all its steps can be carried out and the same property breaks. Progress is
-//! promised once the faults are over, so where there is none a candidate counts
-//! only if no fault stands in its calm that did not stand in that of the run to
-//! be shrunk: the step that heals a partition stays, or goes with the partition.
+//! Steps are dropped in halves, quarters and so on down to one, then in pairs (a crash goes with its restart), clients
+//! and their operations are reduced, and what happens after the violation is cut off. A candidate counts only if all
+//! its steps can be carried out and the same property breaks. For a liveness failure, a candidate must leave no
+//! additional fault active. So a step that heals a partition can be removed only together with the partition.
 
 use quorumscope_core::types::Time;
 
 use super::one_seed::explore;
 use crate::check::property;
 use crate::scenario::Scenario;
-use crate::sim::Standing;
+use crate::sim::ActiveFaults;
 
 /// Most runs that one shrinking may take.
 const MAX_RUNS: u32 = 1_000;
@@ -50,8 +47,8 @@ pub fn shrink(scenario: &Scenario, property: &str) -> Shrunk {
 struct Search<'a> {
     best: Scenario,
     property: &'a str,
-    /// Where it is about progress: the faults that may stand in the calm.
-    in_calm: Option<Standing>,
+    /// For a liveness failure: the faults that may remain active.
+    in_calm: Option<ActiveFaults>,
     runs: u32,
 }
 

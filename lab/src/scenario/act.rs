@@ -8,10 +8,10 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Command, Direction, Endpoint, Ids, Translate};
 use quorumscope_core::types::{NodeId, RecordId};
 
-use super::document::{Change, Groups, Links, Pattern, Selector, Selectors, StepCommand, Targets, Which};
+use super::document::{Change, Groups, Links, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
 use super::select::{Bindings, nodes, resolve};
 use crate::protocols::is_kind;
-use crate::sim::{Passing, Simulation};
+use crate::sim::{MessageEvent, Simulation};
 use crate::view::Content;
 
 /// A pattern with its ends resolved.
@@ -33,7 +33,7 @@ impl Filter {
     }
 
     /// Whether a message fits.
-    pub(super) fn fits(&self, message: &Passing) -> bool {
+    pub(super) fn fits(&self, message: &MessageEvent) -> bool {
         self.means(message.from, message.to, &message.content)
     }
 
@@ -49,10 +49,10 @@ pub(super) type MessageCommand = fn(RecordId) -> Command;
 /// The pattern of a command on messages, and what it does to each.
 pub(super) fn pattern_of(command: &StepCommand) -> Option<(&Pattern, MessageCommand)> {
     match command {
-        StepCommand::Hold(Which::Pattern(pattern)) => Some((pattern, Command::Hold)),
-        StepCommand::Drop(Which::Pattern(pattern)) => Some((pattern, Command::Drop)),
-        StepCommand::Deliver(Which::Pattern(pattern)) => Some((pattern, Command::Deliver)),
-        StepCommand::Duplicate(Which::Pattern(pattern)) => Some((pattern, Command::Duplicate)),
+        StepCommand::Hold(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Hold)),
+        StepCommand::Drop(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Drop)),
+        StepCommand::Deliver(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Deliver)),
+        StepCommand::Duplicate(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Duplicate)),
         _ => None,
     }
 }
@@ -126,10 +126,10 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         Ok(others.chunks(others.len().div_ceil(2).max(1)).map(|half| [half, &[middle]].concat()).collect())
     }
 
-    fn messages(&self, which: &Which) -> Result<Vec<RecordId>, String> {
+    fn messages(&self, which: &MessageTarget) -> Result<Vec<RecordId>, String> {
         let filter = match which {
-            Which::Id(sequence) => return Ok(vec![RecordId { origin: NodeId(0), sequence: *sequence }]),
-            Which::Pattern(pattern) => Filter::new(self.simulation, self.bindings, pattern)?,
+            MessageTarget::Id(sequence) => return Ok(vec![RecordId { origin: NodeId(0), sequence: *sequence }]),
+            MessageTarget::Pattern(pattern) => Filter::new(self.simulation, self.bindings, pattern)?,
         };
         let view = self.simulation.view();
         let open = view.messages.iter().filter(|(_, message)| !(self.skip_held && message.held));
@@ -177,8 +177,8 @@ impl Translate<Ids, Selectors> for ToSelectors {
         groups.map(|group| self.nodes(group)).collect::<Result<_, _>>().map(Groups::Listed)
     }
 
-    fn messages(&self, message: &RecordId) -> Result<Vec<Which>, String> {
-        Ok(vec![Which::Id(message.sequence)])
+    fn messages(&self, message: &RecordId) -> Result<Vec<MessageTarget>, String> {
+        Ok(vec![MessageTarget::Id(message.sequence)])
     }
 
     fn change(&self, change: &MembershipChange) -> Result<Change, String> {

@@ -10,10 +10,10 @@ use quorumscope_core::machine::session::Payload;
 use quorumscope_core::record::{Fate, Verdict as Belief};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
-use super::document::{Bound, Commit, Comparison, Fact, Selector, Told};
+use super::document::{Bound, Commit, Comparison, ExpectedAnswer, Fact, Selector};
 use super::properties;
 use super::select::{self, Bindings};
-use super::sentence::{fate_name, role_name};
+use super::sentence::fate_name;
 use super::units::print_instant;
 use crate::check::linearizable::{self, Verdict};
 use crate::check::liveness::Calm;
@@ -92,7 +92,7 @@ impl Scene<'_> {
             }
             Fact::Role { node: targets, is: role } => self.each(targets, |node, face| match face.status.role {
                 found if found == *role => Ok(()),
-                found => Err(format!("{node} is {}", role_name(found))),
+                found => Err(format!("{node} is {}", found.name())),
             }),
             Fact::Term(Comparison { node, is }) => self.term(node, *is),
             Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
@@ -299,14 +299,14 @@ impl Scene<'_> {
         }
     }
 
-    fn told(&self, operation: &str, is: &Told) -> Result<(), Unmet> {
+    fn told(&self, operation: &str, is: &ExpectedAnswer) -> Result<(), Unmet> {
         let asked = self.asked(operation)?;
         match (&asked.told, is) {
-            (None, Told::Nothing)
-            | (Some((_, Belief::Failed, _)), Told::Failed)
-            | (Some((_, Belief::Unknown, _)), Told::Unknown)
-            | (Some((_, Belief::Early, _)), Told::Early) => Ok(()),
-            (Some((_, _, told)), Told::Text(text)) if told == text => Ok(()),
+            (None, ExpectedAnswer::Nothing)
+            | (Some((_, Belief::Failed, _)), ExpectedAnswer::Failed)
+            | (Some((_, Belief::Unknown, _)), ExpectedAnswer::Unknown)
+            | (Some((_, Belief::Early, _)), ExpectedAnswer::Early) => Ok(()),
+            (Some((_, _, told)), ExpectedAnswer::Text(text)) if told == text => Ok(()),
             (Some((_, verdict, told)), _) => {
                 let verdict = match verdict {
                     Belief::Ok => "",
@@ -316,9 +316,10 @@ impl Scene<'_> {
                 };
                 Err(format!("the client was told \"{told}\"{verdict}").into())
             }
-            (None, Told::Text(_) | Told::Failed | Told::Unknown | Told::Early) => {
-                Err("the client waits for an answer".to_owned().into())
-            }
+            (
+                None,
+                ExpectedAnswer::Text(_) | ExpectedAnswer::Failed | ExpectedAnswer::Unknown | ExpectedAnswer::Early,
+            ) => Err("the client waits for an answer".to_owned().into()),
         }
     }
 

@@ -12,7 +12,7 @@ use super::facts::{Scene, Unmet};
 use super::sentence;
 use super::units::print_instant;
 
-/// What became of one expectation.
+/// The result of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectationResult {
     /// The expectation in one line, as a scenario has it.
@@ -66,7 +66,7 @@ impl Judge {
         }
     }
 
-    /// What became of the expectations so far.
+    /// The results of the expectations so far.
     pub(super) fn results(&self) -> &[ExpectationResult] {
         &self.results
     }

@@ -57,7 +57,7 @@ fn a_name_that_nothing_can_have_is_refused_with_its_line() {
     let refusal = |text: &str| Scenario::from_toml(text).expect_err("it is wrong").to_string();
     assert_eq!(
         refusal(&CASES.replace("key = \"c1\"", "key = \"c1/\"")),
-        "line 10: key: write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for what stands in it"
+        "line 10: key: write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for its parts"
     );
     let cluster = "protocol = \"raft\"\nmachine = \"cluster\"\nnodes = 3\n[[step]]\nat = \"1s\"\n";
     let kinds = "write \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"";

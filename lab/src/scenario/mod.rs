@@ -43,8 +43,9 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 pub use document::{
-    Bound, Change, Commit, Comparison, Expect, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES, Pattern, ProtocolName,
-    Scenario, Selector, Selectors, Step, StepCommand, Targets, Told, Trigger, Wait, When, Which,
+    Bound, Change, Commit, Comparison, Expect, ExpectedAnswer, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
+    MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets, Trigger, Wait,
+    When,
 };
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
@@ -139,12 +140,6 @@ impl Scenario {
         self.steps.retain(|step| step.at <= until);
         self.expect.retain(|expect| !matches!(expect.when, When::At(at) if at > until));
     }
-
-    /// Adds a step after all steps of its time.
-    pub fn add_step(&mut self, step: Step) {
-        let place = self.steps.partition_point(|other| other.at <= step.at);
-        self.steps.insert(place, step);
-    }
 }
 
 impl Step {
@@ -158,6 +153,12 @@ impl Step {
     #[must_use]
     pub fn text(&self) -> String {
         file::write::step_text(self)
+    }
+
+    /// The step's action without its timing; `None` if it only waits.
+    #[must_use]
+    pub fn action_text(&self) -> Option<String> {
+        file::write::action_text(self)
     }
 }
 

@@ -78,7 +78,7 @@ fn what_no_cluster_can_have_is_refused_with_its_line() {
         ("[logs]\nn1 = \"1 3 2\"", "line 5: terms never fall in a log, and in that of n1 2 follows 3"),
         (
             "[logs]\nn1 = \"1 x\"",
-            "line 5: n1: \"x\" is no term: a log is given by the terms of its entries, as \"1 1 2\"",
+            "line 5: n1: \"x\" is not a term: a log is given by the terms of its entries, as \"1 1 2\"",
         ),
         ("[logs]\nn1 = 3", "line 5: n1: expected the terms of a log's entries, as \"1 1 2\", found integer"),
         ("[logs]\nn6 = \"1\"", "line 5: unknown key \"n6\"; did you mean "),
@@ -107,7 +107,7 @@ fn what_no_cluster_can_have_is_refused_with_its_line() {
             "[node.n1]\ndsk = \"1ms\"",
             "line 5: unknown key \"dsk\"; did you mean \"disk\"? (in the settings of one node)",
         ),
-        ("[node.n1]\nvoted_for = \"n9\"", "line 5: voted_for: \"n9\" is none of the nodes of this scenario"),
+        ("[node.n1]\nvoted_for = \"n9\"", "line 5: voted_for: \"n9\" is not a node of this scenario"),
         ("[node.n1]\nheartbeat = \"9s\"", "line 4: "),
     ] {
         let error = scenario(rest).expect_err(rest);

@@ -39,9 +39,9 @@ pub enum Liars {
     /// Nobody.
     #[default]
     None,
-    /// One at the least, and no more than the protocol bears.
+    /// At least one, and at most f.
     UpToFaulty,
-    /// So many. Those whom the protocol cannot bear lie together.
+    /// Exactly this many. More than f collude.
     Exactly(u32),
 }
 

@@ -328,3 +328,19 @@ fn what_is_no_toml_is_refused_with_its_line_and_key() {
         assert!(message.starts_with(expected), "{line}: {message}");
     }
 }
+
+#[test]
+fn a_relaxed_client_needs_a_protocol_with_early_answers() {
+    let client =
+        |protocol, class| refused(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", head(protocol, "4")));
+    for class in ["relaxed", "mixed"] {
+        assert_eq!(client("raft", class), "it is read");
+        for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {
+            assert_eq!(
+                client(protocol, class),
+                format!("line 6: class: {protocol} has no early answers: remove this line")
+            );
+            assert_eq!(client(protocol, "critical"), "it is read");
+        }
+    }
+}

@@ -1,12 +1,8 @@
 //! How does a scenario become a run?
 //!
-//! A [`Run`] is a simulation with the scenario's steps carried out at their
-//! times: a step runs after all events of its time, or after so many events of
-//! the run where it says so. Steps that wait for something are in `waiting`.
-//! What is done by hand is carried out at once *and*
-//! written into the scenario as a step, so that the scenario always says how to
-//! get here; taking a step back out is building the run again without it.
-//! Cloning a run forks it.
+//! A [`Run`] executes the scenario's steps on a simulation. A step runs after all events of its time, or after a given
+//! number of events. `waiting` handles steps with a condition. An interactive command runs at once and becomes a step,
+//! so the scenario always reproduces the run. Undo rebuilds the run without that step. Cloning a run forks it.
 
 mod calm;
 mod waiting;
@@ -25,7 +21,7 @@ use super::judge::{ExpectationResult, Judge};
 use super::select::{self, Bindings};
 use super::units::print_instant;
 use crate::check::liveness::Calm;
-use crate::sim::{CommandError, Passing, Setup, SetupError, Simulation};
+use crate::sim::{CommandError, MessageEvent, Setup, SetupError, Simulation};
 use calm::{calm, disturbs};
 use waiting::{Waiting, listens};
 
@@ -39,7 +35,7 @@ pub struct Run {
     /// Steps that wait.
     waiting: Vec<Waiting>,
     bindings: Bindings,
-    lasting: Vec<Lasting>,
+    lasting: Vec<ActivePattern>,
     judge: Judge,
     calm: Calm,
     error: Option<RunError>,
@@ -51,7 +47,7 @@ pub struct Run {
 
 /// A pattern that also matches future messages.
 #[derive(Clone)]
-struct Lasting {
+struct ActivePattern {
     command: act::MessageCommand,
     filter: Filter,
     until: Time,
@@ -292,17 +288,6 @@ impl Run {
         self.next
     }
 
-    /// The run of another scenario up to this run's time: undo, redo and edits of the past.
-    ///
-    /// # Errors
-    /// Settings that cannot run.
-    pub fn rebuilt(&self, scenario: &Scenario) -> Result<Self, ScenarioError> {
-        let mut run = Self::new(scenario)?;
-        run.forgiving = self.forgiving;
-        run.run_until(self.simulation.now());
-        Ok(run)
-    }
-
     fn scene(&self) -> Scene<'_> {
         Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm }
     }
@@ -381,19 +366,19 @@ impl Run {
             let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
             // What this step has treated itself is not treated again.
             self.simulation.take_passing();
-            self.lasting.push(Lasting { command, filter, until: self.simulation.now() + lasting });
+            self.lasting.push(ActivePattern { command, filter, until: self.simulation.now() + lasting });
         }
         Ok(())
     }
 
     /// Treats messages that left since the last look, where a lasting pattern means them.
-    fn treat_lasting(&mut self, passing: &[Passing]) {
+    fn treat_lasting(&mut self, passing: &[MessageEvent]) {
         let now = self.simulation.now();
         self.lasting.retain(|lasting| now <= lasting.until);
         if self.lasting.is_empty() {
             return;
         }
-        let mut left: Vec<&Passing> = passing.iter().filter(|passing| !passing.arrived).collect();
+        let mut left: Vec<&MessageEvent> = passing.iter().filter(|passing| !passing.arrived).collect();
         few::sort(&mut left, |a, b| a.name < b.name);
         for passing in left {
             if let Some(lasting) = self.lasting.iter().find(|lasting| lasting.filter.fits(passing)) {

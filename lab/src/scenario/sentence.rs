@@ -1,12 +1,13 @@
 //! Expectations as sentences.
 //!
-//! As a sentence without quotes, brackets and field names. What a scenario file
-//! says of it is in `file`, whether it holds is found in `facts`.
+//! The sentences have no quotes, brackets or field names. `file` has the TOML form, and `facts` evaluates expectations.
 
-use quorumscope_core::record::{Fate, Role};
+use quorumscope_core::record::Fate;
 use quorumscope_core::types::Span;
 
-use super::document::{Bound, Commit, Comparison, Expect, Fact, Pattern, Selector, Step, Told, Trigger, Wait, When};
+use super::document::{
+    Bound, Commit, Comparison, Expect, ExpectedAnswer, Fact, Pattern, Selector, Step, Trigger, Wait, When,
+};
 use super::units::print_span;
 use crate::text;
 
@@ -51,7 +52,7 @@ fn fact(fact: &Fact) -> String {
         Fact::Leaders(count) => format!("{count} nodes lead"),
         Fact::Leader(node) => format!("{} leads", one(node)),
         Fact::NotLeader(node) => format!("a node other than {} leads", one(node)),
-        Fact::Role { node: nodes, is: role } => format!("{}: {}", all_of(nodes, "all nodes"), role_name(*role)),
+        Fact::Role { node: nodes, is: role } => format!("{}: {}", all_of(nodes, "all nodes"), role.name()),
         Fact::Term(Comparison { node, is }) => {
             let whose = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
             format!("term{whose}: {}", bound(is))
@@ -92,15 +93,15 @@ fn fact(fact: &Fact) -> String {
         }
         Fact::Convicted(nodes) => format!("convicted of lies: {}, and nobody else", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
-            Told::Nothing => format!("{operation} has no answer"),
-            Told::Text(text) => format!("{operation} was answered: {}", text::answered(text)),
-            Told::Failed => format!("{operation} has failed for certain"),
-            Told::Unknown => format!("the outcome of {operation} is unknown"),
-            Told::Early => format!("{operation} was answered early"),
+            ExpectedAnswer::Nothing => format!("{operation} has no answer"),
+            ExpectedAnswer::Text(text) => format!("{operation} was answered: {}", text::answered(text)),
+            ExpectedAnswer::Failed => format!("{operation} has failed for certain"),
+            ExpectedAnswer::Unknown => format!("the outcome of {operation} is unknown"),
+            ExpectedAnswer::Early => format!("{operation} was answered early"),
         },
         Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
         Fact::Early { operation, is } => match is {
-            Fate::Open => format!("{operation} was answered early, and it is open what becomes of it"),
+            Fate::Open => format!("{operation} was answered early, and its outcome is still open"),
             Fate::Safe => format!("{operation} was answered early, and is safe"),
             Fate::Lost => format!("{operation} was answered early, and is lost"),
         },
@@ -170,19 +171,6 @@ pub(super) fn message_text(pattern: &Pattern) -> String {
         false => format!(" {word} {}", all_of(ends, "")),
     };
     format!("{kind}{}{}", side("from", &pattern.from), side("to", &pattern.to))
-}
-
-/// A role's name.
-pub(super) fn role_name(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-        Role::Learner => "learner",
-        Role::Observer => "observer",
-        Role::Edge => "edge",
-    }
 }
 
 /// The name of what became of an early answer.

@@ -42,7 +42,7 @@ pub struct Link {
     pub engine: String,
     /// Where the person looks.
     pub cursor: Time,
-    /// How many records are over at the cursor, where several stand at that time.
+    /// The number of records before the cursor, to distinguish records with the same time.
     pub position: Option<u64>,
     /// A note to the reader of the link: plain text, at most [`MAX_NOTE`] characters.
     pub note: String,
@@ -58,7 +58,7 @@ pub struct Link {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
     /// Not a link of ours.
-    #[error("this is no run: a link begins with {PREFIX}")]
+    #[error("this is not a run: a link begins with {PREFIX}")]
     NotALink,
     /// A newer or unknown version.
     #[error("this link is of version {0}, and this build reads version 1: open it with a newer build")]
@@ -89,14 +89,14 @@ struct Packed {
 
 /// What links have said since a cursor has a position. It follows [`Packed`], where it says anything.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
-struct More {
+struct Extension {
     position: Option<u64>,
     note: String,
     /// Of the fields above, and of the first part.
     check: u64,
 }
 
-impl More {
+impl Extension {
     fn sum(&self, first: u64) -> u64 {
         use core::hash::{Hash as _, Hasher as _};
         let mut chain = quorumscope_core::digest::Chain::new();
@@ -156,8 +156,8 @@ pub fn encode(link: &Link) -> String {
     };
     packed.check = packed.sum();
     let mut content = postcard::to_allocvec(&packed).expect("texts and numbers always encode");
-    let mut more = More { position: link.position, note: note(&link.note), check: 0 };
-    if more != More::default() {
+    let mut more = Extension { position: link.position, note: note(&link.note), check: 0 };
+    if more != Extension::default() {
         more.check = more.sum(packed.check);
         content.extend(postcard::to_allocvec(&more).expect("texts and numbers always encode"));
     }
@@ -165,7 +165,7 @@ pub fn encode(link: &Link) -> String {
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(deflated))
 }
 
-/// Reads a link; what stands before its `#` is passed over.
+/// Reads a link, ignoring everything before its `#`.
 ///
 /// # Errors
 /// One line that says what is wrong and what helps.
@@ -185,7 +185,7 @@ pub fn decode(text: &str) -> Result<Link, LinkError> {
     let content = miniz_oxide::inflate::decompress_to_vec_with_limit(&deflated, MAX_CONTENT_BYTES)
         .map_err(|_| LinkError::Damaged)?;
     let (packed, rest): (Packed, &[u8]) = postcard::take_from_bytes(&content).map_err(|_| LinkError::Damaged)?;
-    let more: Option<More> = match rest {
+    let more: Option<Extension> = match rest {
         [] => None,
         rest => Some(postcard::from_bytes(rest).map_err(|_| LinkError::Damaged)?),
     };

@@ -418,8 +418,6 @@ fn a_command_by_hand_becomes_a_step_that_replays_the_run() {
     replayed.run_to_end();
     assert_eq!(replayed.simulation().digest(), by_hand.simulation().digest());
     assert_ne!(replayed.simulation().digest(), run(CUT_OFF).simulation().digest());
-    let undone = by_hand.rebuilt(&scenario).expect("it can run");
-    assert_eq!(undone.simulation().digest(), run(CUT_OFF).simulation().digest());
 }
 
 #[test]

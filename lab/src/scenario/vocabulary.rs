@@ -194,7 +194,7 @@ mod tests {
     fn every_role_is_read_as_it_is_written() {
         for protocol in ProtocolName::ALL {
             for (_, its) in protocol.spec().roles {
-                assert_eq!(role(protocol, crate::scenario::sentence::role_name(*its)), Ok(*its));
+                assert_eq!(role(protocol, its.name()), Ok(*its));
             }
         }
     }

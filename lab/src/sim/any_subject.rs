@@ -20,8 +20,8 @@ use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, Now, Span, Term};
 
 use super::coverage::Coverage;
-use super::subject::{Asks, Subject};
-use crate::adversary::{Deceive, Means, Memory, Trick};
+use super::subject::{Routing, Subject};
+use crate::adversary::{Attacker, Deceive, Memory, Trick};
 use crate::check::Checks;
 
 /// A protocol that is one of the list.
@@ -72,9 +72,9 @@ fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
 }
 
 /// What a liar remembers, as its protocol's own.
-struct Recalled<'a, P>(&'a dyn Memory<AnyMessage>, PhantomData<P>);
+struct TypedMemory<'a, P>(&'a dyn Memory<AnyMessage>, PhantomData<P>);
 
-impl<P: Listed> Memory<P::Message> for Recalled<'_, P> {
+impl<P: Listed> Memory<P::Message> for TypedMemory<'_, P> {
     fn at(&self, place: usize) -> Option<&P::Message> {
         self.0.at(place).and_then(P::seen)
     }
@@ -83,11 +83,11 @@ impl<P: Listed> Memory<P::Message> for Recalled<'_, P> {
 /// Lets the protocol itself make a lie of its own message, with the same draws.
 fn with_own<P: Listed, T>(
     config: &P::Config,
-    means: &mut Means<'_, AnyProtocol>,
-    make: impl FnOnce(&mut Means<'_, P>) -> T,
+    attacker: &mut Attacker<'_, AnyProtocol>,
+    make: impl FnOnce(&mut Attacker<'_, P>) -> T,
 ) -> T {
-    let memory = &Recalled(means.memory, PhantomData::<P>);
-    make(&mut Means { config, plan: means.plan, me: means.me, rng: means.rng, memory })
+    let memory = &TypedMemory(attacker.memory, PhantomData::<P>);
+    make(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
 }
 
 /// Makes one protocol of those that are listed: the name of the variant, in messages and hard states too, and the type.
@@ -182,7 +182,7 @@ macro_rules! one_of {
                 }
             }
 
-            fn asks(config: &AnyConfig) -> Asks {
+            fn asks(config: &AnyConfig) -> Routing {
                 match config {
                     $(AnyConfig::$name(config) => <$protocol>::asks(config),)+
                 }
@@ -262,21 +262,21 @@ macro_rules! one_of {
         }
 
         impl Deceive for AnyProtocol {
-            fn lie(trick: Trick, message: &AnyMessage, means: &mut Means<'_, Self>) -> Option<Vec<AnyMessage>> {
-                match means.config {
+            fn lie(trick: Trick, message: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Option<Vec<AnyMessage>> {
+                match attacker.config {
                     $(AnyConfig::$name(config) => {
                         let message = <$protocol>::seen(message)?;
-                        let lies = with_own(config, means, |means| <$protocol>::lie(trick, message, means))?;
+                        let lies = with_own(config, attacker, |attacker| <$protocol>::lie(trick, message, attacker))?;
                         Some(lies.into_iter().map(Into::into).collect())
                     })+
                 }
             }
 
-            fn retort(trick: Trick, heard: &AnyMessage, means: &mut Means<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
-                match means.config {
+            fn retort(trick: Trick, heard: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
+                match attacker.config {
                     $(AnyConfig::$name(config) => {
                         let Some(heard) = <$protocol>::seen(heard) else { return Vec::new() };
-                        let said = with_own(config, means, |means| <$protocol>::retort(trick, heard, means));
+                        let said = with_own(config, attacker, |attacker| <$protocol>::retort(trick, heard, attacker));
                         said.into_iter().map(|(to, message)| (to, message.into())).collect()
                     })+
                 }

@@ -1,7 +1,6 @@
 //! What did this event, message or entry exercise?
 //!
-//! Counters that need a look inside. Counting changes nothing; what counters
-//! there are stands in `coverage`.
+//! Counting does not affect the run. `coverage` lists the counters.
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::event::Event;

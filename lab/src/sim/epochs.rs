@@ -1,9 +1,7 @@
 //! The current voters of a Byzantine protocol.
 //!
-//! Clients ask a directory: a list that the operator keeps, which nobody can
-//! lie about. Here it follows the first honest node that begins an epoch. Equal
-//! replies count only from those in it, and those that came before it changed
-//! count no more: f+1 voters of *one* epoch have an honest one among them.
+//! Clients read the voters from a trusted directory. It changes when the first honest node starts an epoch. A client
+//! then discards earlier replies, because only f+1 voters of *one* epoch are sure to include an honest one.
 
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;

@@ -16,16 +16,16 @@ use quorumscope_core::storage::{Hard as _, Write};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Span, Term, Ticket};
 
 use super::epochs::is_operator;
-use super::network::Parcel;
+use super::network::Packet;
 use super::queue::Event;
 use super::subject::Subject;
-use super::world::{Making, Waiting, World, number};
+use super::world::{PendingSnapshot, Waiting, World, number};
 use crate::view::Liveness;
 
 /// How long a node takes to make a snapshot beside its work.
 const SNAPSHOT_TIME: Span = Span::from_millis(10);
 
-/// What stands before each thing in the run's digest.
+/// The prefix of each kind of item in the run's digest.
 pub(crate) mod tag {
     pub(crate) const DEADLINE: u8 = 1;
     pub(crate) const ARRIVED: u8 = 2;
@@ -105,7 +105,7 @@ impl<P: Subject> World<P> {
             let detail = format!("a message to {to} left before write {} was durable", after.sequence);
             self.violate(Some(index), Some(cause), "a promise waits for its write", detail);
         }
-        self.depart(id, from, Endpoint::Node(to), Parcel::Peer(message), cause);
+        self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
     }
 
     /// Gives a node one input and executes what follows, until nothing follows any more.
@@ -211,8 +211,8 @@ impl<P: Subject> World<P> {
             outcome: said.clone(),
         });
         let Some(node) = self.nodes.get(index) else { return };
-        let parcel = Parcel::Answer { number: request, outcome };
-        self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), parcel, first);
+        let packet = Packet::Answer { number: request, outcome };
+        self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), packet, first);
     }
 
     /// An early answer promises that the entry is on the leader's own disk.
@@ -351,14 +351,14 @@ impl<P: Subject> World<P> {
     /// Keeps the state as it is now; the node goes on while the snapshot is made.
     fn begin_snapshot(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        node.making = Some(Making { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
+        node.making = Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
         let event = Event::SnapshotMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
     /// The node's snapshot is made.
     pub(crate) fn on_snapshot_made(&mut self, index: usize) {
-        let Some(Making { index: through, machine, cause }) =
+        let Some(PendingSnapshot { index: through, machine, cause }) =
             self.nodes.get_mut(index).and_then(|node| node.making.take())
         else {
             return;
@@ -376,7 +376,7 @@ impl<P: Subject> World<P> {
     /// Keeps the state as it is now; the part that an edge needs is made of it while the node goes on.
     fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let making = Making { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
+        let making = PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
         node.projecting = Some((making, edge));
         let event = Event::ProjectionMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
@@ -385,7 +385,7 @@ impl<P: Subject> World<P> {
     /// The part of the node's state is made.
     pub(crate) fn on_projection_made(&mut self, index: usize) {
         let made = self.nodes.get_mut(index).and_then(|node| node.projecting.take());
-        let Some((Making { index: through, machine, cause }, edge)) = made else { return };
+        let Some((PendingSnapshot { index: through, machine, cause }, edge)) = made else { return };
         let part = machine.project(&edge.ranges);
         let (data, digest) = (part.snapshot(), part.snapshot_digest());
         let bytes = data.len() as u64;

@@ -1,11 +1,8 @@
 //! Which logs, terms and votes can a Raft cluster begin with?
 //!
-//! Those that a cluster without a fault of its own can have come to: an entry is
-//! named by its term alone, as in textbooks, and the leader of a term wrote all
-//! entries of that term, one after the other, into a log that begins alike
-//! everywhere (Raft paper, Figure 3, Log Matching). What is given is the truth
-//! for the checkers. Entries are no-ops; nodes have just started and know of no
-//! commit.
+//! The initial state must be reachable in correct Raft. Each entry is given by its term, and the logs must satisfy Log
+//! Matching (Raft paper, Figure 3). The checkers take this state as true. Entries are no-ops. Nodes have just started
+//! and know of no commit.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -28,7 +25,7 @@ pub const MAX_GIVEN: usize = 1_000;
 /// Logs, terms or votes that no cluster can have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
-pub struct Impossible {
+pub struct InvalidStart {
     /// The node that they are given for; `None` where it is about what is committed.
     pub node: Option<NodeId>,
     /// What is wrong.
@@ -46,15 +43,15 @@ fn highest(own: &[NodeSetup]) -> Term {
 }
 
 /// Refuses what cannot be.
-pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), Impossible> {
+pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), InvalidStart> {
     for (place, node) in own.iter().enumerate() {
-        check_node(node).map_err(|why| Impossible { node: Some(node.node), why })?;
+        check_node(node).map_err(|why| InvalidStart { node: Some(node.node), why })?;
         for other in own.iter().take(place) {
-            check_pair(other, node).map_err(|why| Impossible { node: Some(node.node), why })?;
+            check_pair(other, node).map_err(|why| InvalidStart { node: Some(node.node), why })?;
         }
     }
     check_elections(own, voters)?;
-    check_committed(own, voters, committed).map_err(|why| Impossible { node: None, why })
+    check_committed(own, voters, committed).map_err(|why| InvalidStart { node: None, why })
 }
 
 fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Result<(), String> {
@@ -107,7 +104,7 @@ fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
 }
 
 /// No term in which there are entries may get a second leader.
-fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), Impossible> {
+fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
     let highest = highest(own);
     let standing = |voter: &NodeId| {
         let node = own.iter().find(|node| node.node == *voter);
@@ -126,7 +123,7 @@ fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), Impossibl
                  voted_for, or leave the term of {behind} out",
                 term.0
             );
-            return Err(Impossible { node: Some(*behind), why });
+            return Err(InvalidStart { node: Some(*behind), why });
         }
     }
     Ok(())

@@ -1,9 +1,8 @@
 //! How does a liar's node differ from the others?
 //!
-//! What its protocol says passes through its tricks and waits for no disk; what
-//! comes in may be for the second copy of a twin. What it holds is judged by
-//! nobody, and where its own invariants break, it falls silent. The tricks are
-//! in `adversary`; who becomes a liar, is a command's concern (`fault`).
+//! Its messages pass through its tricks and do not wait for the disk. Incoming messages may go to a twin's second copy.
+//! The checkers ignore its state. If an invariant breaks, it falls silent. `adversary` implements the tricks, and
+//! `fault` turns a node into a liar.
 
 use std::hash::Hash;
 
@@ -15,10 +14,10 @@ use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
 
 use super::epochs::is_operator;
 use super::execute::tag;
-use super::network::Parcel;
+use super::network::Packet;
 use super::subject::Subject;
 use super::world::{Node, World, concern, number};
-use crate::adversary::{Copy, Liar, Said, Spoken, Trick};
+use crate::adversary::{Copy, Liar, Outgoing, Spoken, Trick};
 
 impl<P: Subject> Node<P> {
     /// When it wants to be woken: either copy of a twin.
@@ -77,15 +76,15 @@ impl<P: Subject> World<P> {
     /// One of a liar's copies would say this.
     #[cold]
     pub(super) fn say_as_liar(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
-        let said = Said { to, message, late: Span(0), second };
+        let said = Outgoing { to, message, late: Span(0), second };
         let saying = self.liar(index, |liar, config, done| liar.says(config, said, done));
         self.utter(index, first, saying.unwrap_or_default());
     }
 
     /// These leave a liar.
-    fn utter(&mut self, index: usize, first: RecordId, saying: Vec<Said<P::Message>>) {
+    fn utter(&mut self, index: usize, first: RecordId, saying: Vec<Outgoing<P::Message>>) {
         let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
-        for Said { to, message, late, second } in saying {
+        for Outgoing { to, message, late, second } in saying {
             (tag::SEND, number(index), to, late, second).hash(&mut self.chain);
             message.hash(&mut self.chain);
             let said = &message;
@@ -94,8 +93,8 @@ impl<P: Subject> World<P> {
                 message: said.clone().into(),
                 after: None,
             });
-            let parcel = if second { Parcel::Twin(message) } else { Parcel::Peer(message) };
-            self.depart_late(id, from, Endpoint::Node(to), parcel, late, first);
+            let packet = if second { Packet::Twin(message) } else { Packet::Peer(message) };
+            self.depart_late(id, from, Endpoint::Node(to), packet, late, first);
         }
     }
 

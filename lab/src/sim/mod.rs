@@ -5,6 +5,7 @@
 //! give the same run, recorded or not, natively and in wasm. Cloning one forks it. No I/O, no threads, no clocks. Read
 //! `world` next.
 
+mod active_faults;
 mod any_subject;
 mod client;
 mod clock;
@@ -24,7 +25,6 @@ mod recorder;
 mod serve;
 mod setup;
 mod snapshot;
-mod standing;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -44,6 +44,7 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{Command, NodeStatus, Record};
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time};
 
+pub use active_faults::ActiveFaults;
 pub(crate) use any_subject::AnyConfig;
 use any_subject::AnyProtocol;
 pub(crate) use client::{see_asked, see_heard};
@@ -53,12 +54,11 @@ pub use disk::HANGS;
 pub(crate) use disk::lowest_changed;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
-pub use given::{Impossible, MAX_GIVEN};
+pub use given::{InvalidStart, MAX_GIVEN};
 pub(crate) use network::choose_copy;
 pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
-pub use standing::Standing;
-pub(crate) use subject::{Asks, Replica, Subject};
-pub(crate) use transit::Passing;
+pub(crate) use subject::{Replica, Routing, Subject};
+pub(crate) use transit::MessageEvent;
 use trust::Trust;
 pub(crate) use trust::signers_of;
 pub(crate) use watch::MAX_VIOLATIONS;
@@ -218,7 +218,7 @@ impl Simulation {
     }
 
     /// The messages that were sent or arrived since the last call; none where nobody watches.
-    pub(crate) fn take_passing(&mut self) -> Vec<Passing> {
+    pub(crate) fn take_passing(&mut self) -> Vec<MessageEvent> {
         world!(mut self, world => world.passing.as_mut().map(std::mem::take).unwrap_or_default())
     }
 
@@ -297,8 +297,8 @@ impl Simulation {
 
     /// The faults that are active now.
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        world!(self, world => world.standing())
+    pub fn active_faults(&self) -> ActiveFaults {
+        world!(self, world => world.active_faults())
     }
 
     /// The voters in the clients' directory. `None` for crash-tolerant protocols, which keep the configuration in the

@@ -1,9 +1,7 @@
 //! Which message arrives, when, and how often?
 //!
-//! Links are directed; client links are links like others. A message may be
-//! cut off, lost, doubled, and takes a time of its own, so that messages
-//! overtake each other. Messages on their way stand in slots, by which events
-//! name them; a slot's stamp tells a live event from one whose message is gone.
+//! Links are directed, including those of clients. The network can drop, duplicate and reorder messages. Each message
+//! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +18,7 @@ use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Span, Time};
 pub struct Network {
     /// One-way latency, uniform between two values.
     pub latency: (Span, Span),
-    /// Pairs of zones with a latency of their own. Clients stand in no zone.
+    /// Pairs of zones with a latency of their own. Clients belong to no zone.
     pub between: Vec<Between>,
     /// Messages lost, in parts per million.
     pub drop_ppm: u32,
@@ -47,7 +45,7 @@ impl Default for Network {
 
 /// What a message carries.
 #[derive(Clone, Debug)]
-pub(crate) enum Parcel<M> {
+pub(crate) enum Packet<M> {
     /// Between nodes.
     Peer(M),
     /// Of the second copy of a twin: only liars can tell.
@@ -96,7 +94,7 @@ pub(crate) struct Flight<M> {
     /// To.
     pub(crate) to: Endpoint,
     /// What.
-    pub(crate) parcel: Parcel<M>,
+    pub(crate) packet: Packet<M>,
     /// When it left.
     pub(crate) departed: Time,
     /// When it arrives.

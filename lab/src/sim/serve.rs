@@ -13,10 +13,10 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber, Term};
 
 use super::client::{Client, Waits, Wish, read_result, see_asked};
 use super::execute::tag;
-use super::network::{Flight, Parcel};
+use super::network::{Flight, Packet};
 use super::queue::Event;
 use super::recorder::Stamp;
-use super::subject::{Asks, Subject};
+use super::subject::{Routing, Subject};
 use super::world::{World, number};
 use crate::view::OperationView;
 
@@ -80,11 +80,11 @@ impl<P: Subject> World<P> {
             self.coverage.retries += 1;
         }
         (tag::ASKED, to).hash(&mut self.chain);
-        let parcel = match how {
+        let packet = match how {
             Some(how) => {
                 let read = ReadRequest { client: id, number: request, how, query: payload };
                 read.hash(&mut self.chain);
-                Parcel::Read { request: read, text: Arc::clone(&text) }
+                Packet::Read { request: read, text: Arc::clone(&text) }
             }
             None => {
                 let tags = Tags::new();
@@ -106,7 +106,7 @@ impl<P: Subject> World<P> {
                 let seen = OperationView { number, operation, asked: now, attempts, to, heard, told, early };
                 see_asked(&mut client.view, seen);
             }
-            self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), parcel.clone(), asked);
+            self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), packet.clone(), asked);
         }
     }
 
@@ -118,7 +118,7 @@ impl<P: Subject> World<P> {
         let (limit, id) = (client.setup.attempts, client.setup.id);
         (tag::ASKED, id, request).hash(&mut self.chain);
         let Some(open) = client.request(request) else { return };
-        if open.waits == Waits::Answer && P::asks(&self.config) != Asks::Believed {
+        if open.waits == Waits::Answer && P::asks(&self.config) != Routing::Believed {
             // The client now asks all nodes and learns the leader from their replies.
             open.refused_so_far = false;
         } else if open.waits == Waits::Answer {
@@ -329,13 +329,13 @@ impl<P: Subject> World<P> {
 
     /// A message of a request was doubled: a refusal of one copy says nothing about the other.
     pub(crate) fn doubt(&mut self, flight: &Flight<P::Message>) {
-        let (client, request) = match (&flight.parcel, flight.to) {
-            (Parcel::Request { proposal, .. }, _) => (proposal.client, proposal.number),
-            (Parcel::Read { request, .. }, _) => (request.client, request.number),
+        let (client, request) = match (&flight.packet, flight.to) {
+            (Packet::Request { proposal, .. }, _) => (proposal.client, proposal.number),
+            (Packet::Read { request, .. }, _) => (request.client, request.number),
             // A replica's refusal is not believed anyway.
-            (Parcel::Signed { .. }, _) => return,
-            (Parcel::Answer { number, .. }, Endpoint::Client(client)) => (client, *number),
-            (Parcel::Answer { .. }, Endpoint::Node(_)) | (Parcel::Peer(_) | Parcel::Twin(_), _) => return,
+            (Packet::Signed { .. }, _) => return,
+            (Packet::Answer { number, .. }, Endpoint::Client(client)) => (client, *number),
+            (Packet::Answer { .. }, Endpoint::Node(_)) | (Packet::Peer(_) | Packet::Twin(_), _) => return,
         };
         if let Ok(index) = self.clients.binary_search_by_key(&client, |client| client.setup.id)
             && let Some(open) = self.clients[index].request(request)

@@ -10,7 +10,7 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term};
 
 use super::clock::TRUE_RATE_PPM;
-use super::given::{self, Impossible};
+use super::given::{self, InvalidStart};
 pub use super::network::{Between, Network};
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
@@ -187,7 +187,7 @@ pub enum SetupError {
     UnsupportedReads(ClientId, &'static str),
     /// The logs that the run is to begin with are impossible.
     #[error(transparent)]
-    Given(#[from] Impossible),
+    Given(#[from] InvalidStart),
     /// The protocol's settings are invalid.
     #[error("{0}")]
     Settings(String),

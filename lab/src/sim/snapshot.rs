@@ -1,14 +1,13 @@
 //! A view computed directly from the simulator's state.
 //!
-//! Nothing is shown from here: views are folds of records. This is the other
-//! side of the test that the fold says the truth.
+//! Tests compare this view with the fold of the records. The page never shows it.
 
 use quorumscope_core::few;
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::types::{LogIndex, RequestNumber};
 
 use super::disk::lowest_changed;
-use super::network::{Flight, Parcel};
+use super::network::{Flight, Packet};
 use super::subject::Subject;
 use super::world::{Node, World};
 use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
@@ -37,16 +36,16 @@ impl<P: Subject> World<P> {
 }
 
 /// What a message says, for people.
-pub(super) fn content_of<M: Clone + Into<AnyMessage>>(parcel: &Parcel<M>) -> Content {
-    match parcel {
-        Parcel::Peer(message) | Parcel::Twin(message) => Content::Peer(message.clone().into()),
-        Parcel::Request { proposal, text } => Content::Request { number: proposal.number, operation: text.to_string() },
-        Parcel::Signed { bundle, text } => Content::Request {
+pub(super) fn content_of<M: Clone + Into<AnyMessage>>(packet: &Packet<M>) -> Content {
+    match packet {
+        Packet::Peer(message) | Packet::Twin(message) => Content::Peer(message.clone().into()),
+        Packet::Request { proposal, text } => Content::Request { number: proposal.number, operation: text.to_string() },
+        Packet::Signed { bundle, text } => Content::Request {
             number: bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number),
             operation: text.to_string(),
         },
-        Parcel::Read { request, text } => Content::Request { number: request.number, operation: text.to_string() },
-        Parcel::Answer { number, outcome } => Content::Answer { number: *number, outcome: outcome.clone() },
+        Packet::Read { request, text } => Content::Request { number: request.number, operation: text.to_string() },
+        Packet::Answer { number, outcome } => Content::Answer { number: *number, outcome: outcome.clone() },
     }
 }
 
@@ -54,7 +53,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
     MessageView {
         from: flight.from,
         to: flight.to,
-        content: content_of(&flight.parcel),
+        content: content_of(&flight.packet),
         departed: flight.departed,
         arrives: Some(flight.arrives),
         held: flight.held,

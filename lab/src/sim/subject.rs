@@ -20,7 +20,7 @@ use crate::check::{ByzantineChecks, Checks};
 
 /// Whom a client asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asks {
+pub(crate) enum Routing {
     /// The node that it believes to lead; it believes what that one answers.
     Believed,
     /// The primary, and after a while everybody; it believes what f+1 answer alike.
@@ -35,8 +35,8 @@ pub(crate) trait Subject: Deceive {
     fn name(config: &Self::Config) -> &'static str;
 
     /// Whom its clients ask.
-    fn asks(_config: &Self::Config) -> Asks {
-        Asks::Believed
+    fn asks(_config: &Self::Config) -> Routing {
+        Routing::Believed
     }
 
     /// Its checkers, before anything happened.
@@ -114,7 +114,7 @@ pub(crate) trait Replica: Instance + Deceive {
     /// The protocol's name in records.
     const NAME: &str;
     /// Which replicas a client sends its requests to.
-    const ASKS: Asks;
+    const ROUTING: Routing;
 
     /// The rules that are on.
     fn rules(config: &Self::Config) -> Switches;
@@ -136,8 +136,8 @@ impl<P: Replica> Subject for Epochs<P> {
         P::NAME
     }
 
-    fn asks(_config: &Self::Config) -> Asks {
-        P::ASKS
+    fn asks(_config: &Self::Config) -> Routing {
+        P::ROUTING
     }
 
     fn checks(_config: &Self::Config) -> Box<dyn Checks> {

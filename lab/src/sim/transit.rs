@@ -9,7 +9,7 @@ use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
 use quorumscope_core::types::{RecordId, Span, Time};
 
 use super::execute::tag;
-use super::network::{Fate, Flight, Parcel};
+use super::network::{Fate, Flight, Packet};
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::snapshot::content_of;
@@ -19,7 +19,7 @@ use crate::view::{Content, Liveness};
 
 /// A message that was sent, or that arrived.
 #[derive(Clone, Debug)]
-pub(crate) struct Passing {
+pub(crate) struct MessageEvent {
     /// The record that sent it, and which copy it is.
     pub(crate) name: (RecordId, u32),
     /// Whether it has arrived.
@@ -38,11 +38,11 @@ impl<P: Subject> World<P> {
         &mut self,
         name: (RecordId, u32),
         (from, to): (Endpoint, Endpoint),
-        parcel: &Parcel<P::Message>,
+        packet: &Packet<P::Message>,
         arrived: bool,
     ) {
         if let Some(passing) = &mut self.passing {
-            passing.push(Passing { name, arrived, from, to, content: content_of(parcel) });
+            passing.push(MessageEvent { name, arrived, from, to, content: content_of(packet) });
         }
     }
 
@@ -52,10 +52,10 @@ impl<P: Subject> World<P> {
         id: RecordId,
         from: Endpoint,
         to: Endpoint,
-        parcel: Parcel<P::Message>,
+        packet: Packet<P::Message>,
         cause: RecordId,
     ) {
-        self.depart_late(id, from, to, parcel, Span(0), cause);
+        self.depart_late(id, from, to, packet, Span(0), cause);
     }
 
     /// The same for a message that takes so much longer than the network has it.
@@ -64,12 +64,12 @@ impl<P: Subject> World<P> {
         id: RecordId,
         from: Endpoint,
         to: Endpoint,
-        parcel: Parcel<P::Message>,
+        packet: Packet<P::Message>,
         late: Span,
         cause: RecordId,
     ) {
         let number = self.links.next_number();
-        self.pass((id, 0), (from, to), &parcel, false);
+        self.pass((id, 0), (from, to), &packet, false);
         match self.links.decide(from, to) {
             Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
@@ -84,7 +84,7 @@ impl<P: Subject> World<P> {
                         copy: 0,
                         from,
                         to,
-                        parcel,
+                        packet,
                         departed: self.now,
                         arrives,
                         held: false,
@@ -107,7 +107,7 @@ impl<P: Subject> World<P> {
         self.coverage.duplicated += 1;
         self.doubt(original);
         let copy = self.links.next_copy(original.id);
-        self.pass((original.id, copy), (original.from, original.to), &original.parcel, false);
+        self.pass((original.id, copy), (original.from, original.to), &original.packet, false);
         let arrives = self.now + span;
         let flight = Flight { copy, departed: self.now, arrives, held: false, doubled: true, ..original.clone() };
         self.launch(Box::new(flight), cause);
@@ -165,16 +165,16 @@ impl<P: Subject> World<P> {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.pass(name, ends, &flight.parcel, true);
+                self.pass(name, ends, &flight.packet, true);
                 let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
                 let first = self.recorder.emit(stamp, || Body::Delivered { message });
-                match flight.parcel {
-                    Parcel::Answer { number, outcome } => self.on_answer(index, number, outcome, first),
-                    Parcel::Peer(_)
-                    | Parcel::Twin(_)
-                    | Parcel::Request { .. }
-                    | Parcel::Signed { .. }
-                    | Parcel::Read { .. } => {}
+                match flight.packet {
+                    Packet::Answer { number, outcome } => self.on_answer(index, number, outcome, first),
+                    Packet::Peer(_)
+                    | Packet::Twin(_)
+                    | Packet::Request { .. }
+                    | Packet::Signed { .. }
+                    | Packet::Read { .. } => {}
                 }
             }
             Endpoint::Node(node) => {
@@ -183,20 +183,20 @@ impl<P: Subject> World<P> {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.pass(name, ends, &flight.parcel, true);
+                self.pass(name, ends, &flight.packet, true);
                 let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Delivered { message });
-                self.receive(index, flight.from, flight.number, flight.parcel, first);
+                self.receive(index, flight.from, flight.number, flight.packet, first);
             }
         }
     }
 
-    fn receive(&mut self, index: usize, from: Endpoint, number: u64, parcel: Parcel<P::Message>, first: RecordId) {
-        match parcel {
-            Parcel::Twin(message) => {
+    fn receive(&mut self, index: usize, from: Endpoint, number: u64, packet: Packet<P::Message>, first: RecordId) {
+        match packet {
+            Packet::Twin(message) => {
                 let Endpoint::Node(from) = from else { return };
                 self.receive_peer(index, from, message, true, first);
             }
-            Parcel::Peer(message) => {
+            Packet::Peer(message) => {
                 let Endpoint::Node(from) = from else { return };
                 self.count_order(from, index, number);
                 let before = self.nodes[index].role_and_term.0;
@@ -210,7 +210,7 @@ impl<P: Subject> World<P> {
                 let campaigns = self.nodes[index].role_and_term.0 == Role::Candidate;
                 self.coverage.transfers += u64::from(before == Role::Follower && campaigns);
             }
-            Parcel::Request { mut proposal, .. } => {
+            Packet::Request { mut proposal, .. } => {
                 if self.has_edges(index) {
                     edge::tagged::<AnyMachine>(&mut proposal);
                 }
@@ -219,14 +219,14 @@ impl<P: Subject> World<P> {
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Propose(vec![proposal]));
             }
-            Parcel::Read { request, .. } => {
+            Packet::Read { request, .. } => {
                 let (client, number) = (request.client, request.number);
                 let stamp = self.stamp(index, Some(first));
                 let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
                 self.step_node(index, proposed, Input::Read(vec![request]));
             }
-            Parcel::Signed { bundle, .. } => self.receive_signed(index, from, bundle, first),
-            Parcel::Answer { .. } => {}
+            Packet::Signed { bundle, .. } => self.receive_signed(index, from, bundle, first),
+            Packet::Answer { .. } => {}
         }
     }
 

@@ -17,10 +17,10 @@ use quorumscope_core::replica::{Bundle, Reply, Signers};
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
 use super::client::{read_result, see_heard};
-use super::network::Parcel;
+use super::network::Packet;
 use super::recorder::Stamp;
 use super::setup::Setup;
-use super::subject::{Asks, Subject};
+use super::subject::{Routing, Subject};
 use super::world::World;
 use crate::keys::{Keys, Scheme};
 use crate::view::Heard;
@@ -105,18 +105,18 @@ impl<P: Subject> World<P> {
     /// Whom a client asks: the one that it believes to lead, and all where that may be in vain.
     pub(super) fn asked(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
         match P::asks(&self.config) {
-            Asks::Believed => vec![believed],
-            Asks::Primary if attempt == 1 => vec![believed],
-            Asks::Primary | Asks::All => self.voters().to_vec(),
+            Routing::Believed => vec![believed],
+            Routing::Primary if attempt == 1 => vec![believed],
+            Routing::Primary | Routing::All => self.voters().to_vec(),
         }
     }
 
     /// A signed request, or an unsigned one where nodes believe their clients.
-    pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Parcel<P::Message> {
+    pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
         let text = Arc::clone(text);
         match &self.trust {
-            Some(trust) => Parcel::Signed { bundle: trust.sign(proposal), text },
-            None => Parcel::Request { proposal, text },
+            Some(trust) => Packet::Signed { bundle: trust.sign(proposal), text },
+            None => Packet::Request { proposal, text },
         }
     }
 

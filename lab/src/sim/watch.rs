@@ -1,7 +1,7 @@
 //! What do the checkers see, and when?
 //!
-//! They are fed with states, disk images, apply effects and what clients
-//! believe, never with notes. What they find becomes part of the run.
+//! The simulator gives them states, disk images, apply effects and client outcomes, but never notes. It records their
+//! violations.
 
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A node's state stands at an index where others may have stood, or will stand: it made or installed a snapshot.
+    /// Compares a node's state with those of others after it made or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
         let whole = |node: &&Node<P>| node.machine.subscription().is_none();
         if let Some(node) = watched(&self.nodes, index, self.checking).filter(whole) {

@@ -32,7 +32,7 @@ use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
 use super::setup::Setup;
 use super::subject::Subject;
-use super::transit::Passing;
+use super::transit::MessageEvent;
 use super::trust::Trust;
 use crate::adversary::Liar;
 use crate::check::Checks;
@@ -59,7 +59,7 @@ pub(crate) mod concern {
 
 /// A snapshot that is being made: the state as it was, and the step that asked for it.
 #[derive(Clone, Debug)]
-pub(crate) struct Making {
+pub(crate) struct PendingSnapshot {
     pub(crate) index: LogIndex,
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
     pub(crate) cause: RecordId,
@@ -91,9 +91,9 @@ pub(crate) struct Node<P: Subject> {
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
     pub(crate) applied: LogIndex,
     /// The snapshot that is being made of it.
-    pub(crate) making: Option<Making>,
+    pub(crate) making: Option<PendingSnapshot>,
     /// The part of it that is being made, and for whom.
-    pub(crate) projecting: Option<(Making, Arc<Edge>)>,
+    pub(crate) projecting: Option<(PendingSnapshot, Arc<Edge>)>,
     /// Whether the machine has changed since the protocol was told of its expiry and its convictions.
     pub(crate) changed: bool,
     /// The machine's next expiry, as the protocol was last told.
@@ -164,7 +164,7 @@ pub(crate) struct World<P: Subject> {
     /// For each pair of nodes, the number of the latest message that arrived.
     pub(crate) latest: Vec<u64>,
     /// Messages that were sent or arrived since the last look; `None` where nobody looks.
-    pub(crate) passing: Option<Vec<Passing>>,
+    pub(crate) passing: Option<Vec<MessageEvent>>,
 }
 
 impl<P: Subject> World<P>

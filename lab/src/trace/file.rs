@@ -1,12 +1,8 @@
 //! Writing, reading and validating trace files.
 //!
-//! JSON lines: a versioned header, then one record a line. Writing and reading
-//! go line by line, without I/O: a writer returns lines, a reader takes them.
-//! A file is checked while it is read: ids rise, causes and messages stand
-//! earlier, times do not run backward, count and digest are the header's.
-//! Whatever is wrong is one clear line that names the line of the file. Files
-//! of the version before are read as well: new fields have defaults. Compression
-//! is the caller's.
+//! A trace is JSON lines: a versioned header, then one record a line. The caller does the I/O and any compression. The
+//! reader checks that ids increase, that references point backward, that time does not fall, and that count and digest
+//! match the header. An error names its line. The reader also accepts the previous version.
 
 use core::hash::Hasher as _;
 use litemap::LiteMap;
@@ -231,7 +227,7 @@ pub struct Summary {
 
 /// What is remembered of one origin.
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct OriginState {
     /// Ids so far, rising: 8 bytes a record.
     sequences: Vec<u64>,
     at: Time,
@@ -242,7 +238,7 @@ struct Seen {
 pub struct Reader {
     header: Option<Header>,
     line: u64,
-    origins: LiteMap<NodeId, Seen>,
+    origins: LiteMap<NodeId, OriginState>,
     records: u64,
     gaps: u64,
     digest: Chain,

@@ -1,8 +1,7 @@
 //! Why a stalled cluster cannot commit.
 //!
-//! A decision takes a quorum of voters that hear each other. Where no such quorum
-//! is there, this says who cannot take part, and why: nobody is elected then, and
-//! nothing is committed, however long one waits. Read `members` for who votes.
+//! A decision needs a quorum of connected voters. If there is none, this module lists the voters that cannot take part,
+//! with the reason. `members` determines the voters.
 
 use quorumscope_core::few;
 use quorumscope_core::quorum::{Byzantine, Majority, QuorumSystem as _};
@@ -36,7 +35,7 @@ const OBSTACLES: [(Obstacle, &str); 8] = [
     (Obstacle::DiskHangs, " Disk hangs: {nodes}."),
     (Obstacle::CutOff, " Cut off from {with}: {nodes}."),
     (Obstacle::NewerLog, " Has newer entries than {with}, so votes for others only: {nodes}."),
-    (Obstacle::NoVote, " Runs, but is no voter: {nodes}."),
+    (Obstacle::NoVote, " Runs, but is not a voter: {nodes}."),
 ];
 
 impl View {

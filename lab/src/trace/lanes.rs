@@ -49,13 +49,13 @@ pub struct Flight {
     pub to: Endpoint,
     /// When it left.
     pub departed: Time,
-    /// What became of it.
+    /// Its outcome.
     pub end: End,
     /// How it looks.
     pub face: MessageFace,
 }
 
-/// What became of a message.
+/// The outcome of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// It arrived.

@@ -1,8 +1,7 @@
 //! The membership at the cursor.
 //!
-//! A configuration acts at a node as soon as it stands in its log (Raft paper
-//! §6), so that nodes may hold different ones for a moment. What is drawn for
-//! the whole cluster is the leader's. Read `face` for the words.
+//! A node uses a configuration as soon as it is in its log (Raft paper §6), so nodes can briefly disagree. The page
+//! shows the leader's configuration.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::membership::Membership;
@@ -44,7 +43,7 @@ pub enum Part {
 pub enum Changing {
     /// The leader appends a configuration: learners, observers, voters (Raft paper §6).
     ByLog,
-    /// The operator's request ends an epoch, and who votes in the next stands in it.
+    /// The operator's request ends an epoch and names the next voters.
     ByEpochs,
 }
 

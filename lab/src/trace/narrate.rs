@@ -7,8 +7,8 @@
 use quorumscope_core::record::Record;
 use quorumscope_core::types::RecordId;
 
-use super::present::Presentation;
 use super::record::describe;
+use crate::protocols::ProtocolName;
 
 /// How much a line matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,10 +30,14 @@ pub struct Line {
 
 /// The line of `record`; `None` for what is only drawn. `lookup` finds the sending of messages.
 #[must_use]
-pub fn line<'a>(record: &Record, lookup: impl Fn(RecordId) -> Option<&'a Record>) -> Option<Line> {
-    // Most records have no line, so look before formatting anything. No line depends on the protocol's vocabulary.
-    describe(record, &Presentation::BASE, &lookup, false).line?;
-    describe(record, &Presentation::BASE, &lookup, true).to_line()
+pub fn line<'a>(
+    record: &Record,
+    protocol: ProtocolName,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+) -> Option<Line> {
+    // Most records have no line, so look before formatting anything.
+    describe(record, protocol.presentation(), &lookup, false).line?;
+    describe(record, protocol.presentation(), &lookup, true).to_line()
 }
 
 #[cfg(test)]
@@ -52,7 +56,7 @@ mod tests {
             mono: Mono(0),
             body,
         };
-        line(&record, |_| None).map(|line| (line.text, line.weight))
+        line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.weight))
     }
 
     #[test]

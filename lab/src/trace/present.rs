@@ -9,7 +9,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::describe::{Basis, Description};
-use super::face::{self, Board, Look, MessageFace, Subject, ThreatFace};
+use super::face::{Board, Look, MessageFace, Subject, ThreatFace};
 use super::why::committed::{self, Support};
 use super::why::{Answer, Lookup, Records, Rounds, role};
 use crate::protocols;
@@ -55,6 +55,8 @@ pub struct Presentation {
     pub(crate) conflict: Basis,
     /// The sentence for the instant of a commit, with `{index}` or `{entry}`.
     pub(crate) decided: &'static str,
+    /// The line for that instant in the list of events, with `{index}`.
+    pub(crate) decided_line: &'static str,
     /// The name of its board, and the function that draws it.
     pub(crate) board: Option<(&'static str, DrawBoard)>,
     /// The configuration that a node uses.
@@ -96,7 +98,7 @@ impl Presentation {
         change_waits: None,
         leaderless: |_| None,
         inner_era: |_| None,
-        role_words: face::role_words,
+        role_words: Role::name,
         old_leader: "old leader",
         campaigned: "asked for votes",
         kinds: &[],
@@ -107,6 +109,7 @@ impl Presentation {
         commit: Basis("", ""),
         conflict: Basis("", ""),
         decided: "Entry {index} is committed.",
+        decided_line: "entry {index} is committed",
         board: None,
         members_at: View::members_in_log,
         refuses_log: |_, _| false,
@@ -183,7 +186,7 @@ mod tests {
             let (records, view) = (run.take_records(), run.simulation().view());
             let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
             let sentences = records.iter().map(|record| why::explain(record, protocol, lookup).sentence);
-            let lines = records.iter().filter_map(|record| Some(narrate::line(record, lookup)?.text));
+            let lines = records.iter().filter_map(|record| Some(narrate::line(record, protocol, lookup)?.text));
             let why = |index: &LogIndex| committed::why_committed(records.iter().rev(), &view, NodeId(1), *index);
             let commits = view.decided.keys().filter_map(why).map(|why| why.sentence);
             for text in sentences.chain(lines).chain(commits) {

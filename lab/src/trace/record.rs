@@ -87,7 +87,7 @@ pub(super) fn describe(
                 .says("{node} answered request {number} of {client}: {outcome}.")
         }
         Body::Status(status) => {
-            let (role, term) = (face::role_words(status.role), status.term.within_instance());
+            let (role, term) = (status.role.name(), status.term.within_instance());
             with!(out, role, era = protocol.era, term, commit = status.commit)
                 .says("{node} is a {role} in {era} {term}, commit index {commit}.")
         }
@@ -199,7 +199,7 @@ pub(super) fn describe(
         }
         Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
             .says(protocol.decided)
-            .headline("entry {index} is committed")
+            .headline(protocol.decided_line)
             .because(protocol.commit),
         Body::Violated { property, detail } => with!(out, property, detail)
             .says("{property} does not hold: {detail}.")

@@ -68,7 +68,7 @@ fn a_whole_run_survives_its_file_and_every_chain_reaches_an_origin() {
         assert!(!matches!(chain.origin, why::Origin::Missing(_)), "{record:?}");
         let explanation = &chain.links[0].explanation;
         assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains(['{', '}', '?']), "{record:?}");
-        if let Some(line) = narrate::line(record, lookup) {
+        if let Some(line) = narrate::line(record, ProtocolName::Raft, lookup) {
             assert!(!line.text.is_empty() && !line.text.contains(['{', '}']), "{record:?}");
         }
     }

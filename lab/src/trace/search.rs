@@ -1,15 +1,14 @@
 //! Which messages and events does a person look for?
 //!
-//! A query is a few words, and a record that has all of them is found: a node or
-//! a client by its name (`n3`), a message by its kind or the paper's name
-//! (`heartbeat`, `requestvote`), an event by what its line says (`crashed`,
-//! `x = 1`). What is neither a message that was sent nor told in a line is not
-//! found: the page does not show it.
+//! A query is a few words, and a record that has all of them is found: a node or a client by its name (`n3`), a message
+//! by its kind or the paper's name (`heartbeat`, `requestvote`), an event by what its line says (`crashed`, `x = 1`).
+//! The search covers only sent messages and records that have a line.
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
 use super::{face, narrate};
+use crate::protocols::ProtocolName;
 
 /// What is looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +33,12 @@ impl Query {
 
     /// Whether `record` is a message or an event that has all of it.
     #[must_use]
-    pub fn finds<'a>(&self, record: &'a Record, lookup: impl Fn(RecordId) -> Option<&'a Record>) -> bool {
+    pub fn finds<'a>(
+        &self,
+        record: &'a Record,
+        protocol: ProtocolName,
+        lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    ) -> bool {
         let ends = ends(record);
         if !self.ends.iter().all(|end| ends.contains(&Some(*end))) {
             return false;
@@ -44,7 +48,7 @@ impl Query {
                 let face = face::peer(message);
                 Some(format!("{} {}", face.kind.words(), face.name))
             }
-            _ => narrate::line(record, lookup).map(|line| line.text),
+            _ => narrate::line(record, protocol, lookup).map(|line| line.text),
         };
         text.is_some_and(|text| {
             let text = text.to_lowercase();
@@ -86,7 +90,7 @@ mod tests {
         let lookup = |id| records.iter().find(|record| record.id == id);
         let found = |query: &str| {
             let query = Query::parse(query).expect("something is looked for");
-            records.iter().filter(|record| query.finds(record, lookup)).collect::<Vec<_>>()
+            records.iter().filter(|record| query.finds(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
         };
         assert_eq!(found("n3 CRASHED").len(), 1);
         assert!(found("n2 crashed").is_empty(), "it did not");

@@ -1,10 +1,8 @@
 //! The contents of a node's state machine at the cursor.
 //!
-//! Records carry entries and a digest of the state, never the state itself: it
-//! is put together by applying again what the node has applied, and shown only
-//! where its digest is the recorded one. What is no longer in the node's log is
-//! looked up among all entries that were ever written; so is what an edge has no
-//! body of: the whole state is put together, and the edge's part of it shown.
+//! Records carry entries and state digests, but not the state. This module replays the applied entries, and shows the
+//! result only if its digest matches. It looks up compacted or elided entries among all recorded writes. For an edge it
+//! rebuilds the full state and shows the subscribed part.
 
 use std::sync::Arc;
 

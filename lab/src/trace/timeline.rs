@@ -17,6 +17,7 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
 use super::describe::Description;
+use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
 /// How many records are held. A record takes about 200 bytes, with its message some more.
@@ -25,7 +26,7 @@ pub const MAX_RECORDS: usize = 1_000_000;
 /// How many records go at once when there are too many.
 const SEGMENT: usize = 65_536;
 
-/// How many records stand between two keyframes at least.
+/// The minimum number of records between two keyframes.
 const MIN_SPACING: usize = 256;
 
 /// A keyframe waits for one record for each of so many of the parts that it would copy.
@@ -63,7 +64,7 @@ pub enum MarkKind {
     Gap,
 }
 
-/// Something that stands out.
+/// A notable event on the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// When.
@@ -113,6 +114,12 @@ impl Timeline {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The protocol of the recorded run.
+    #[must_use]
+    pub fn protocol(&self) -> ProtocolName {
+        self.end.runs()
     }
 
     /// How many records are held.
@@ -249,7 +256,7 @@ impl Timeline {
         self.records.get(usize::try_from(position).ok()?)
     }
 
-    /// Where a record stands: the view at the next position has it folded.
+    /// A record's position. The view at the next position includes it.
     #[must_use]
     pub fn find(&self, id: RecordId) -> Option<u64> {
         let sorted = self.records.binary_search_by(|record| record.id.cmp(&id)).ok();
@@ -258,7 +265,7 @@ impl Timeline {
         found.or_else(|| self.records.iter().position(|record| record.id == id)).map(|position| position as u64)
     }
 
-    /// What stands out, in order.
+    /// The marks, in order.
     #[must_use]
     pub fn marks(&self) -> &[Mark] {
         &self.marks

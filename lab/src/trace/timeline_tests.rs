@@ -130,7 +130,7 @@ fn a_switch_of_the_hybrid_stands_on_the_timeline_where_a_replica_noted_it() {
     for mark in switches {
         let record = timeline.record(mark.position - 1).expect("a mark stands right after its record");
         assert_eq!((record.at, record.node), (mark.at, mark.node));
-        let line = super::narrate::line(record, |_| None).expect("it has a line");
+        let line = super::narrate::line(record, timeline.protocol(), |_| None).expect("it has a line");
         assert!(line.text.contains("went over to PBFT"), "{}", line.text);
     }
 }
@@ -155,7 +155,10 @@ fn another_epoch_has_one_mark_where_the_first_honest_replica_begins_it() {
         let mut timeline = played(toml, until);
         let marks: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Epoch).collect();
         let [mark] = marks.as_slice() else { panic!("{marks:?}") };
-        let line = super::narrate::line(timeline.record(mark.position - 1).expect("its record"), |_| None);
+        let line =
+            super::narrate::line(timeline.record(mark.position - 1).expect("its record"), timeline.protocol(), |_| {
+                None
+            });
         assert!(line.expect("it has a line").text.contains("begins epoch 1"));
         assert_eq!(timeline.view_at(mark.position - 1).epoch, 0);
         assert_eq!(timeline.view_at(mark.position).epoch, 1);

@@ -52,7 +52,7 @@ fn nothing_is_shown_as_done_before_one_honest_replica_has_surely_said_so() {
                     match &record.body {
                         Body::Heard { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
-                            let line = narrate::line(&record, |_| None);
+                            let line = narrate::line(&record, run.scenario().protocol, |_| None);
                             lines += u32::from(line.is_some_and(|line| line.text.contains("told, not proven")));
                         }
                         Body::Told { verdict: Verdict::Ok, number, .. } => {

@@ -14,7 +14,7 @@ use crate::view::View;
 
 /// Something that changed for the voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct VoterEvent {
     /// When.
     pub at: Time,
     /// Whether nothing is promised any more: more lie than may.
@@ -25,7 +25,7 @@ pub struct Told {
 
 /// All of it, in order: where an honest node is the first to begin an epoch, and where too many begin to lie.
 #[must_use]
-pub fn changes(records: &[Record]) -> Vec<Told> {
+pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
     let (mut view, mut told, mut too_many) = (View::default(), Vec::new(), false);
     let tells = |body: &Body| {
         matches!(body, Body::Began(_) | Body::Lies { .. } | Body::Noted(Event::Epoch(epoch::Event::Begun { .. })))
@@ -33,13 +33,13 @@ pub fn changes(records: &[Record]) -> Vec<Told> {
     for record in records.iter().filter(|record| tells(&record.body)) {
         let (before, at) = (view.epoch, record.at);
         view.fold(record);
-        if let Some(line) = narrate::line(record, |_| None).filter(|_| view.epoch > before) {
-            told.push(Told { at, too_many: false, text: line.text });
+        if let Some(line) = narrate::line(record, view.runs(), |_| None).filter(|_| view.epoch > before) {
+            told.push(VoterEvent { at, too_many: false, text: line.text });
         }
         let liars = face::liars(&view).filter(|liars| liars.too_many);
         let begins = liars.is_some() && !too_many;
         too_many = liars.is_some();
-        told.extend(liars.filter(|_| begins).map(|liars| Told { at, too_many, text: liars.words }));
+        told.extend(liars.filter(|_| begins).map(|liars| VoterEvent { at, too_many, text: liars.words }));
     }
     told
 }

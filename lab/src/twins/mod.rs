@@ -46,7 +46,7 @@ pub struct Bounds {
 
 /// How the copies are parted in each view, and who is there twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parting {
+pub struct Schedule {
     /// Whose second copy the last one is.
     pub twin: NodeId,
     /// For each view the copies that are on the second side, a bit for each.
@@ -63,7 +63,7 @@ pub struct Report {
     /// In how many of them something was committed.
     pub committed: u64,
     /// After how many of them honest nodes did not agree, and in which.
-    pub broken: Option<(u64, Parting)>,
+    pub broken: Option<(u64, Schedule)>,
 }
 
 /// Carries out scenarios until honest nodes do not agree, or none is left. `None` where the protocol has no twins here.
@@ -137,7 +137,7 @@ where
 }
 
 /// The scenario of this number: first come those of the first twin.
-fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Parting> {
+fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
     for (twin, choices) in twins.iter().zip(each) {
         let base = choices.len() as u64;
         let mine = base.saturating_pow(views);
@@ -147,7 +147,7 @@ fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> 
                 sides.push(*choices.get(usize::try_from(number % base).ok()?)?);
                 number /= base;
             }
-            return Some(Parting { twin: *twin, sides });
+            return Some(Schedule { twin: *twin, sides });
         }
         number -= mine;
     }

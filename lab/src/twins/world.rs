@@ -1,10 +1,8 @@
 //! How is one scenario carried out?
 //!
-//! All copies are what `adversary` has as a twin's second half: honest nodes
-//! that do everything at once, with stores of their own. A message takes one
-//! millisecond, and arrives where the two copies are on one side in the view
-//! that its sender is in. Signatures are not verified, for every copy is honest and
-//! signs by its own key. Clients ask everybody at the beginning, and wait.
+//! Every node runs like a twin's second copy in `adversary`: honest, with an instant disk. A message takes one
+//! millisecond. It arrives if both ends are on the same side in the sender's view. Nodes skip signature checks, because
+//! all signatures are valid. Clients send their requests to all nodes at the start.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +16,7 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
 
-use super::Parting;
+use super::Schedule;
 use crate::adversary::{Copy, Spoken};
 use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, Subject};
@@ -44,7 +42,7 @@ enum Event<M> {
 /// All copies, and what is on its way between them.
 pub(super) struct World<P: Subject> {
     copies: Vec<(NodeId, Copy<P>)>,
-    parting: Parting,
+    parting: Schedule,
     first_view: Term,
     now: Mono,
     events: BTreeMap<(Mono, u64), Event<P::Message>>,
@@ -56,7 +54,7 @@ pub(super) struct World<P: Subject> {
 
 impl<P: Subject> World<P> {
     /// `first_view` is the first view of the protocol.
-    pub(super) fn new(config: &P::Config, parting: &Parting, first_view: Term) -> Self {
+    pub(super) fn new(config: &P::Config, parting: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
         let first = Membership::of(voters.clone());
         let ids: Vec<NodeId> = voters.iter().copied().chain([parting.twin]).collect();

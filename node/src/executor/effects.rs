@@ -171,7 +171,7 @@ impl<P: Recordable> Executor<P> {
         true
     }
 
-    /// Puts the durable snapshot in the place of the state. False where the node had to stop.
+    /// Restores the state from the durable snapshot. Returns false if the node had to stop.
     pub(super) fn restore(&mut self, first: RecordId) -> bool {
         let mut machine = Sessions::default();
         let restored = self

@@ -37,7 +37,7 @@ pub(crate) struct State {
 
 /// A snapshot that is made.
 #[derive(Debug)]
-pub(crate) struct Made {
+pub(crate) struct FinishedSnapshot {
     pub(super) index: LogIndex,
     pub(super) digest: Digest,
     pub(super) data: Bytes,
@@ -45,8 +45,8 @@ pub(crate) struct Made {
 
 impl State {
     /// Makes the snapshot: takes as long as the state is large.
-    pub(crate) fn make(self) -> Made {
-        Made { index: self.index, digest: self.machine.snapshot_digest(), data: self.machine.snapshot() }
+    pub(crate) fn make(self) -> FinishedSnapshot {
+        FinishedSnapshot { index: self.index, digest: self.machine.snapshot_digest(), data: self.machine.snapshot() }
     }
 }
 
@@ -59,7 +59,7 @@ pub struct Report {
     pub log: Vec<Arc<Entry>>,
     /// What its log goes on after: a snapshot has taken the place of the rest.
     pub base: Base,
-    /// Digest of its state machine, and the index it stands at.
+    /// The applied index and the digest of its state machine.
     pub state: (LogIndex, Digest),
     /// Its state machine.
     pub machine: KeyValue,

@@ -13,7 +13,7 @@ use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Code, Problem};
 
-use super::{CLIENT, Existence, GONE_WITHIN, Owned, Owner};
+use super::{CLIENT, GONE_WITHIN, Lifecycle, Owned, Owner};
 
 impl Owner {
     pub(super) async fn carry_out(&mut self, order: u64, command: Command) -> Result<Progress, Problem> {
@@ -86,8 +86,8 @@ impl Owner {
             self.known(Endpoint::Node(*node))?;
         }
         let answer = match &owned(&mut self.nodes, id)?.state {
-            Existence::Running { node, paused: false } => node.change_members(change).await,
-            Existence::Running { .. } | Existence::Down | Existence::Ending { .. } => None,
+            Lifecycle::Running { node, paused: false } => node.change_members(change).await,
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
         };
         taken(id, "change members", answer)
     }
@@ -95,13 +95,13 @@ impl Owner {
     async fn crash(&mut self, id: NodeId, order: u64) -> Result<Progress, Problem> {
         let until = self.clock.now().mono + GONE_WITHIN;
         let owned = owned(&mut self.nodes, id)?;
-        match std::mem::replace(&mut owned.state, Existence::Down) {
-            Existence::Running { node, .. } => {
-                owned.state = Existence::Ending { order, until };
+        match std::mem::replace(&mut owned.state, Lifecycle::Down) {
+            Lifecycle::Running { node, .. } => {
+                owned.state = Lifecycle::Ending { order, until };
                 node.kill().await;
                 Ok(Progress::Later)
             }
-            state @ (Existence::Down | Existence::Ending { .. }) => {
+            state @ (Lifecycle::Down | Lifecycle::Ending { .. }) => {
                 owned.state = state;
                 Err(Code::WrongState.with(format!("{id} is down already")))
             }
@@ -110,30 +110,30 @@ impl Owner {
 
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match owned(&mut self.nodes, node)?.state {
-            Existence::Down => {
+            Lifecycle::Down => {
                 self.start(node).map_err(|error| Code::WrongState.with(format!("{node} cannot start: {error}")))
             }
-            Existence::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
-            Existence::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
+            Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
+            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
         }
     }
 
     async fn set_paused(&mut self, id: NodeId, pause: bool) -> Result<(), Problem> {
         match &mut owned(&mut self.nodes, id)?.state {
-            Existence::Running { node, paused } if *paused != pause && node.set_paused(pause).await => {
+            Lifecycle::Running { node, paused } if *paused != pause && node.set_paused(pause).await => {
                 *paused = pause;
                 Ok(())
             }
-            Existence::Running { .. } if pause => Err(Code::WrongState.with(format!("{id} is paused already"))),
-            Existence::Running { .. } => Err(Code::WrongState.with(format!("{id} is not paused"))),
-            Existence::Down | Existence::Ending { .. } => Err(Code::WrongState.with(format!("{id} is down"))),
+            Lifecycle::Running { .. } if pause => Err(Code::WrongState.with(format!("{id} is paused already"))),
+            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{id} is not paused"))),
+            Lifecycle::Down | Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{id} is down"))),
         }
     }
 
     async fn fire_timer(&mut self, id: NodeId) -> Result<(), Problem> {
         match &owned(&mut self.nodes, id)?.state {
-            Existence::Running { node, paused: false } if node.fire_timer().await => Ok(()),
-            Existence::Running { .. } | Existence::Down | Existence::Ending { .. } => {
+            Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
                 Err(Code::WrongState.with(format!("only a running node's timer can fire, and {id} does not run")))
             }
         }
@@ -141,8 +141,8 @@ impl Owner {
 
     async fn take_snapshot(&mut self, id: NodeId) -> Result<(), Problem> {
         match &owned(&mut self.nodes, id)?.state {
-            Existence::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
-            Existence::Running { .. } | Existence::Down | Existence::Ending { .. } => {
+            Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
                 Err(Code::WrongState.with(format!("only a running node can make a snapshot, and {id} does not run")))
             }
         }
@@ -151,8 +151,8 @@ impl Owner {
     async fn transfer(&mut self, from: NodeId, to: NodeId) -> Result<(), Problem> {
         self.known(Endpoint::Node(to))?;
         let answer = match &owned(&mut self.nodes, from)?.state {
-            Existence::Running { node, paused: false } => node.transfer(to).await,
-            Existence::Running { .. } | Existence::Down | Existence::Ending { .. } => None,
+            Lifecycle::Running { node, paused: false } => node.transfer(to).await,
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
         };
         taken(from, "hand over", answer)
     }

@@ -7,7 +7,7 @@ use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Batch, Frame, Problem};
 
-use super::{Existence, Owner};
+use super::{Lifecycle, Owner};
 
 /// Records that wait for a connection; beyond it they are dropped and said to be missing.
 const MAX_UNPUBLISHED: usize = 4_096;
@@ -24,7 +24,7 @@ impl Owner {
     pub(super) fn record_state(&mut self) {
         self.record(None, None, Body::LinksCut { cut: self.cut.iter().copied().collect() });
         for node in self.cluster.nodes.clone() {
-            if let Some(Existence::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
+            if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
                 self.record_down(node, None);
             }
         }

@@ -17,8 +17,8 @@ use tokio::sync::{mpsc, watch};
 
 use super::Control;
 use crate::clock::Clock;
-use crate::executor::{Executor, Made, Output};
-use crate::hooks::{Hooks, Told};
+use crate::executor::{Executor, FinishedSnapshot, Output};
+use crate::hooks::{Hooks, Notifier};
 use crate::link::{Link, LinkEvent};
 use crate::propose::{Pending, ProposeError};
 use crate::store::StoreError;
@@ -34,7 +34,7 @@ const MAX_UNPUBLISHED: usize = 4_096;
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 
 /// A node between its start and its end.
-pub(super) struct Life<H> {
+pub(super) struct EventLoop<H> {
     executor: Executor<Raft>,
     clock: Clock,
     link: Link,
@@ -46,9 +46,9 @@ pub(super) struct Life<H> {
     lost: bool,
     unpublished: Vec<Record>,
     stalled: VecDeque<Frame>,
-    made: mpsc::Sender<Made>,
+    made: mpsc::Sender<FinishedSnapshot>,
     pending: Pending,
-    hooks: Told<H>,
+    hooks: Notifier<H>,
     /// The last write that was begun, and the last that is durable.
     begun: Option<Ticket>,
     durable: Option<Ticket>,
@@ -60,13 +60,13 @@ pub(super) struct Life<H> {
     failed: Option<StoreError>,
 }
 
-impl<H: Hooks> Life<H> {
+impl<H: Hooks> EventLoop<H> {
     pub(super) fn new(
         executor: Executor<Raft>,
         clock: Clock,
         link: Link,
         writes: mpsc::Sender<Write<HardState>>,
-        made: mpsc::Sender<Made>,
+        made: mpsc::Sender<FinishedSnapshot>,
         hooks: H,
         patience: Duration,
     ) -> Self {
@@ -82,7 +82,7 @@ impl<H: Hooks> Life<H> {
             stalled: VecDeque::new(),
             made,
             pending: Pending::default(),
-            hooks: Told::new(hooks),
+            hooks: Notifier::new(hooks),
             begun: None,
             durable: None,
             patience,
@@ -95,7 +95,7 @@ impl<H: Hooks> Life<H> {
         mut self,
         mut controls: mpsc::Receiver<Control>,
         mut written: watch::Receiver<Written>,
-        mut snapshots: mpsc::Receiver<Made>,
+        mut snapshots: mpsc::Receiver<FinishedSnapshot>,
     ) {
         self.carry_out().await;
         while !self.executor.is_broken() {
@@ -142,8 +142,8 @@ impl<H: Hooks> Life<H> {
         }
     }
 
-    /// A broken node still says what broke it, and answers for its state until its owner removes it. Who waits for a
-    /// command, or proposes one, is told at once: nothing will come of it here.
+    /// A broken node reports its error and its state until its owner removes it. It fails pending and new proposals at
+    /// once.
     async fn linger(mut self, mut controls: mpsc::Receiver<Control>) {
         let over = self.failed.take().map_or(ProposeError::Stopped, ProposeError::Storage);
         self.pending.give_up(&over);

@@ -14,7 +14,7 @@ use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_lab::scenario::{
-    Change, Links, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand, Which,
+    Change, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
 };
 
 fn teaching(name: &str) -> Scenario {
@@ -60,7 +60,7 @@ fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand
 fn write_before_sending(scenario: &mut Scenario) {
     let entries = |lasting| {
         let (from, kind) = (vec![Selector::Node(NodeId(1))], Some("entries".into()));
-        Which::Pattern(Pattern { from, to: vec![], kind, lasting })
+        MessageTarget::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
     let hold = StepCommand::Hold(entries(Some(Span::from_millis(260))));
     let deliver = StepCommand::Deliver(entries(None));

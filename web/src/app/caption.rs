@@ -12,6 +12,7 @@ use super::Message;
 use crate::js;
 use crate::model::Action;
 use crate::model::selection::{Tool, Views};
+use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
@@ -60,8 +61,7 @@ impl App {
         if self.model.note.is_empty() {
             return Html::default();
         }
-        let on = self.on.clone();
-        let close = Callback::from(move |_: MouseEvent| on.emit(Action::Note(String::new())));
+        let close = emits(&self.on, Action::Note(String::new()));
         html! {
             <aside class="from-link" aria-label={share::FROM_LINK} data-testid="shared-note">
                 <span>{ &self.model.note }</span>
@@ -80,10 +80,7 @@ impl App {
     /// What passes.
     pub(super) fn notice(&self) -> Html {
         let Some(notice) = &self.model.notice else { return Html::default() };
-        let send = |action: Action| {
-            let on = self.on.clone();
-            Callback::from(move |_: MouseEvent| on.emit(action.clone()))
-        };
+        let send = |action: Action| emits(&self.on, action);
         html! {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>

@@ -11,11 +11,11 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use crate::scene::ring;
 use crate::source::Offers;
-use crate::words::hints::{self as words, Stopped};
+use crate::words::hints::{self as words, Device, Stopped};
 
 /// The line for this moment.
 #[must_use]
-pub fn next(view: &View, playing: bool, offers: Offers) -> String {
+pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> String {
     let up = |node: &&NodeView| node.liveness == Liveness::Up;
     let leader = view.leader();
     let members = view.members();
@@ -35,13 +35,13 @@ pub fn next(view: &View, playing: bool, offers: Offers) -> String {
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
     if let Some(violation) = view.violations.last() {
         let conflict = ring::broken(view);
-        return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at);
+        return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
     if view.nodes.is_empty() {
         return words::WAITING.into();
     }
     if let Some(lacks) = view.lacks() {
-        return words::lacks(lacks, down);
+        return words::lacks(lacks, down, device);
     }
     if offers.network && ring::groups(view).len() > 1 {
         return words::PARTITIONED.into();
@@ -50,28 +50,28 @@ pub fn next(view: &View, playing: bool, offers: Offers) -> String {
         return liars.words;
     }
     if view.may_lie() {
-        return among_liars(view, down, asked_for);
+        return among_liars(view, down, asked_for, device);
     }
     if members.is_joint() {
         return words::joint(&members);
     }
     match (leader, down) {
-        _ if asks && !playing => words::ELECTION_PAUSED.into(),
+        _ if asks && !playing => words::election_paused(device),
         _ if asks => words::ELECTION.into(),
-        (None, None) => before_an_election(view, playing),
+        (None, None) => before_an_election(view, playing, device),
         (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.leads(node)) => {
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
-        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down),
-        (Some(leader), None) if !asked_for => words::leader(leader),
-        (Some(leader), None) if offers.network => words::leader_and_clients(leader),
-        (Some(leader), None) => words::leader_live(leader),
+        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
+        (Some(leader), None) if !asked_for => words::leader(leader, device),
+        (Some(leader), None) if offers.network => words::leader_and_clients(leader, device),
+        (Some(leader), None) => words::leader_live(leader, device),
     }
 }
 
 /// The line for protocols whose nodes may lie: nobody campaigns there, and views change.
-fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool) -> String {
+fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
     let spare = view
         .nodes
         .iter()
@@ -79,12 +79,12 @@ fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool) -> String {
     match (view.leader(), down) {
         (None, _) => without_a_leader(view),
         (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare => {
-            words::down_and_spare(node, *spare)
+            words::down_and_spare(node, *spare, device)
         }
-        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down),
-        (Some(leader), None) if !asked_for => words::leader(leader),
+        (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
+        (Some(leader), None) if !asked_for => words::leader(leader, device),
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.lies) => words::leader_lies(leader),
-        (Some(leader), None) => words::leader_and_liars(leader),
+        (Some(leader), None) => words::leader_and_liars(leader, device),
     }
 }
 
@@ -102,12 +102,12 @@ fn without_a_leader(view: &View) -> String {
     }
 }
 
-fn before_an_election(view: &View, playing: bool) -> String {
+fn before_an_election(view: &View, playing: bool, device: Device) -> String {
     let ends = |node: &NodeView| node.status.timer.map(|timer| timer.deadline.0.saturating_sub(node.clock.mono.0));
     let up = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
     let first: Option<NodeId> = up.filter_map(|(id, node)| Some((ends(node)?, *id))).min().map(|(_, id)| id);
     match first {
-        Some(first) if !playing => words::first(first),
+        Some(first) if !playing => words::first(first, device),
         Some(_) | None => words::ELECTION_SOON.into(),
     }
 }
@@ -122,13 +122,15 @@ mod tests {
         for id in 1..=3 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         }
-        let before = next(&view, true, Offers::SIMULATION);
+        let before = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let led = next(&view, true, Offers::SIMULATION);
+        let led = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         assert_ne!(before, led);
-        assert!(led.contains("n2"));
+        assert!(led.contains("n2") && led.ends_with("crash it (K)."));
+        let touch = next(&view, true, Offers::SIMULATION, Device::Touch);
+        assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert!(next(&view, true, Offers::SIMULATION).contains("n1"));
+        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("n1"));
     }
 
     #[test]
@@ -139,7 +141,7 @@ mod tests {
         }
         let pause = |view: &mut View, id| {
             view.nodes.get_mut(&NodeId(id)).expect("it is there").liveness = Liveness::Paused;
-            next(view, false, Offers::SIMULATION)
+            next(view, false, Offers::SIMULATION, Device::Keyboard)
         };
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
         let follower = pause(&mut view.clone(), 1);
@@ -157,7 +159,7 @@ mod tests {
             for id in 1..=4 {
                 view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
             }
-            let said = |view: &View| next(view, true, Offers::SIMULATION);
+            let said = |view: &View| next(view, true, Offers::SIMULATION, Device::Keyboard);
             let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
             assert_eq!(said(&view), nobody_leads);
             view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
@@ -174,10 +176,10 @@ mod tests {
         let violation =
             quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
         let mut view = View { at, violations: vec![violation], ..View::default() };
-        let here = next(&view, false, Offers::SIMULATION);
+        let here = next(&view, false, Offers::SIMULATION, Device::Keyboard);
         assert!(here.contains("Durability") && !here.contains("Jump back"), "{here}");
         view.at = quorumscope_core::types::Time(8);
-        assert!(next(&view, false, Offers::SIMULATION).contains("Jump back"));
+        assert!(next(&view, false, Offers::SIMULATION, Device::Keyboard).contains("Jump back"));
     }
 
     #[test]
@@ -198,9 +200,9 @@ mod tests {
             early: None,
         });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        assert!(next(&view, true, Offers::SIMULATION).contains("make it Byzantine"));
+        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("make it Byzantine"));
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").lies = true;
-        let said = next(&view, true, Offers::SIMULATION);
+        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         assert!(said.contains("n1 leads, and lies") && !said.contains("make it Byzantine"), "{said}");
     }
 
@@ -212,7 +214,7 @@ mod tests {
         }
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
         view.nodes.get_mut(&NodeId(4)).expect("n4 is there").liveness = Liveness::Crashed;
-        let said = next(&view, true, Offers::SIMULATION);
+        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         assert!(said.contains("n4") && said.contains("n5"), "{said}");
     }
 
@@ -223,7 +225,7 @@ mod tests {
             let lies = id > 2;
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, lies, ..NodeView::default() });
         }
-        assert!(next(&view, true, Offers::SIMULATION).contains("nothing is promised"));
+        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("nothing is promised"));
     }
 
     #[test]
@@ -233,8 +235,8 @@ mod tests {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         }
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let before = next(&view, true, Offers::SIMULATION);
+        let before = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert_eq!(next(&view, true, Offers::SIMULATION), before);
+        assert_eq!(next(&view, true, Offers::SIMULATION, Device::Keyboard), before);
     }
 }

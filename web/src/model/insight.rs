@@ -297,7 +297,7 @@ fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
 /// The line of a record.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<Line> {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
-    let line = narrate::line(record, lookup)?;
+    let line = narrate::line(record, timeline.protocol(), lookup)?;
     Some(Line { id: record.id, at: record.at, text: line.text, headline: line.weight == Weight::Headline })
 }
 

@@ -164,7 +164,7 @@ fn while_the_hybrid_goes_over_to_pbft_nobody_is_said_to_give_a_view_up() {
     let mut said = Vec::new();
     while page.model.cursor.time < 2_330_000.0 {
         if page.model.cursor.view.leader().is_none() {
-            said.push(hint::next(&page.model.cursor.view, false, page.model.offered()));
+            said.push(hint::next(&page.model.cursor.view, false, page.model.offered(), words::hints::Device::Keyboard));
         }
         page.run(Action::StepForward);
     }

@@ -63,8 +63,11 @@ impl Search {
         self.seen = (timeline.len(), timeline.len().checked_sub(1).and_then(known));
         let Some(query) = Query::parse(&self.text) else { return };
         let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
+        let protocol = timeline.protocol();
         for position in from.max(timeline.len().saturating_sub(SEARCHED))..timeline.len() {
-            let Some(record) = timeline.record(position).filter(|record| query.finds(record, lookup)) else { continue };
+            let Some(record) = timeline.record(position).filter(|record| query.finds(record, protocol, lookup)) else {
+                continue;
+            };
             if hits.len() < HITS {
                 hits.push(hit(timeline, record, position + 1));
             }

@@ -9,6 +9,7 @@ use crate::document::Document;
 use crate::js;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Notice};
+use crate::parts::emits;
 use crate::words::{self, bar as texts};
 
 /// What the bar needs.
@@ -44,10 +45,7 @@ pub struct Props {
 
 /// The bar at the top.
 pub fn bar(props: &Props) -> Html {
-    let send = |action: Action| {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(action.clone()))
-    };
+    let send = |action: Action| emits(&props.on, action);
     let view = |views: Views, text: &'static str| {
         html! {
             <button aria-pressed={(props.views == views).to_string()} data-testid={format!("views-{}", views.name())}

@@ -16,6 +16,7 @@ use super::glossary::explained;
 use super::nodes::px;
 use crate::model::Action;
 use crate::model::selection::Selection;
+use crate::parts::emits;
 use crate::scene::board::{self as scene, BOX, COLUMN, LANE};
 use crate::scene::ring::hue;
 use crate::shared::Shared;
@@ -97,10 +98,7 @@ pub fn board(props: &Props) -> Html {
 fn grid(grid: &Grid, most: usize, props: &Props) -> Html {
     let node = grid.node;
     let selected = props.selection.and_then(Selection::node) == Some(node);
-    let click = {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Node(node)))))
-    };
+    let click = emits(&props.on, Action::Select(Some(Selection::Node(node))));
     let groups = grid.groups.get(grid.groups.len().saturating_sub(most)..).unwrap_or_default();
     let columns = || groups.iter().flat_map(|group| group.columns.iter().enumerate());
     let first = |place: usize| (place == 0).then_some("first");

@@ -6,14 +6,12 @@ use yew::prelude::*;
 use super::icons::{Icon, glyph};
 use super::message::sample;
 use crate::model::Action;
+use crate::parts::emits;
 use crate::words::{help as words, inspect};
 
 /// The help sheet, over everything else.
 pub fn help(on: &Callback<Action>) -> Html {
-    let close = {
-        let on = on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(None)))
-    };
+    let close = emits(on, Action::Sheet(None));
     let stay = Callback::from(|event: MouseEvent| event.stop_propagation());
     html! {
         <div class="veil" onclick={close.clone()}>

@@ -23,6 +23,7 @@ use super::operations::{actions_of_liar, actions_of_link, actions_of_message, ac
 use crate::model::Action;
 use crate::model::insight::{Insight, Lies, Line, Unsent, Why};
 use crate::model::selection::Selection;
+use crate::parts::emits;
 use crate::scene::ring::{self, hue, is_cut};
 use crate::shared::Shared;
 use crate::source::Offers;
@@ -104,18 +105,16 @@ fn why(props: &Props) -> Html {
 }
 
 fn event_button(id: RecordId, at: String, text: String, headline: bool, props: &Props) -> Html {
-    let on = props.on.clone();
-    let click = Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Record(id)))));
+    let click = emits(&props.on, Action::Select(Some(Selection::Record(id))));
     let selected = props.selection == Some(Selection::Record(id));
     let class = classes!("event", headline.then_some("headline"), selected.then_some("selected"));
     html! { <li key={id.to_string()}><button {class} onclick={click}><time>{ at }</time><span>{ hinted(&text) }</span></button></li> }
 }
 
 fn close(props: &Props) -> Html {
-    let on = props.on.clone();
     html! {
         <button class="square small" title={inspect::CLOSE} aria-label={inspect::CLOSE}
-            onclick={Callback::from(move |_: MouseEvent| on.emit(Action::Select(None)))}>{ glyph(Icon::Close) }</button>
+            onclick={emits(&props.on, Action::Select(None))}>{ glyph(Icon::Close) }</button>
     }
 }
 
@@ -280,7 +279,6 @@ fn on_their_way(id: NodeId, props: &Props) -> Html {
 fn links(id: NodeId, props: &Props) -> Html {
     let switch = |from: NodeId, to: NodeId| {
         let cut = is_cut(&props.view, from, to);
-        let on = props.on.clone();
         let (from_end, to_end) = (Endpoint::Node(from), Endpoint::Node(to));
         let command = if cut {
             quorumscope_core::record::Command::Mend(Direction { from: from_end, to: to_end })
@@ -290,7 +288,7 @@ fn links(id: NodeId, props: &Props) -> Html {
         html! {
             <button class={classes!("link", cut.then_some("cut"))} aria-pressed={cut.to_string()}
                 title={words::inspector::link(from, to, cut)} aria-label={words::inspector::link(from, to, cut)}
-                onclick={Callback::from(move |_: MouseEvent| on.emit(Action::Act(command.clone())))}>
+                onclick={emits(&props.on, Action::Act(command))}>
                 { if from == id { "→" } else { "←" } }
             </button>
         }

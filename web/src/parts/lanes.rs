@@ -19,6 +19,7 @@ use super::part::part;
 use super::stage::{LegendProps, legend, search};
 use crate::model::Action;
 use crate::model::selection::Selection;
+use crate::parts::emits;
 use crate::scene::geometry::Point;
 use crate::scene::lanes::{Frame, Line, ROW, beside};
 use crate::scene::layout::Size;
@@ -108,8 +109,7 @@ fn chosen(selection: Option<Selection>) -> Option<(quorumscope_core::types::Reco
 }
 
 fn zoom(icon: Icon, title: &'static str, factor: f64, test: &'static str, on: &Callback<Action>) -> Html {
-    let on = on.clone();
-    let click = Callback::from(move |_: MouseEvent| on.emit(Action::Span(factor)));
+    let click = emits(on, Action::Span(factor));
     html! { <button class="square" {title} aria-label={title} data-testid={test} onclick={click}>{ glyph(icon) }</button> }
 }
 
@@ -128,10 +128,7 @@ fn still(props: &StillProps) -> Html {
     let (top, bottom) = frame.ends;
     let ticks = frame.ticks();
     let step = ticks.windows(2).map(|pair| pair[1] - pair[0]).next().unwrap_or(1_000_000.0);
-    let none = {
-        let on = on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(Action::Select(None)))
-    };
+    let none = emits(on, Action::Select(None));
     let width = frame.size.width - frame.gutter;
     let subjects = Subjects::of(lanes.flights.iter().map(|flight| &flight.face));
     // The chosen one lies over the others.
@@ -223,10 +220,7 @@ fn stretch(stretch: &Stretch, frame: &Frame) -> Option<Html> {
 fn flight(flight: &Flight, selected: bool, frame: &Frame, subjects: &Subjects, on: &Callback<Action>) -> Option<Html> {
     let Line { from, to, lost, open } = frame.line(flight)?;
     let hue = flight.face.term.map_or_else(|| "client".to_owned(), |term| hue(term).to_string());
-    let click = {
-        let (on, (id, copy)) = (on.clone(), flight.key);
-        Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Message(id, copy)))))
-    };
+    let click = emits(on, Action::Select(Some(Selection::Message(flight.key.0, flight.key.1))));
     let small = flight.face.letter.is_empty();
     let class = classes!(
         "flight",
@@ -285,11 +279,12 @@ fn names(props: &NamesProps) -> Html {
         // The gutter is narrow: the seal's sign stands for the word, and on a phone for all that is told of the node.
         let standing = |id, node| face::standing(view.role_face(node), view.part(id));
         let told = |convicted| node.map(|(id, node)| face::marked(&standing(id, node), node.lies, convicted));
+        let short = node.map(|(id, node)| face::marked(&face::short_role(view, id, node), node.lies, false));
         let (before, below) = match (frame.is_narrow(), convicted) {
             (true, true) => ("", Some("§".to_owned())),
             (true, false) => ("", None),
-            (false, true) => ("§ ", told(false).map(|told| words::short(&told))),
-            (false, false) => ("", told(false).map(|told| words::short(&told))),
+            (false, true) => ("§ ", short),
+            (false, false) => ("", short),
         };
         let pressed = node.is_some_and(|(id, _)| *selected == Some(id));
         let class = classes!(
@@ -300,7 +295,7 @@ fn names(props: &NamesProps) -> Html {
         );
         Some(html! {
             <g {class} key={lane.to_string()} data-testid={format!("lane-{lane}")} onclick={click}
-                data-node={node.map(|(id, _)| id.to_string())} data-role={node.map(|(_, node)| face::role_words(node.status.role))} data-term={node.map(|(_, node)| node.status.term.0.to_string())}
+                data-node={node.map(|(id, _)| id.to_string())} data-role={node.map(|(_, node)| node.status.role.name())} data-term={node.map(|(_, node)| node.status.term.0.to_string())}
                 data-status={node.map(|(_, node)| nodes::status_name(node.liveness))}>
                 <rect class="back" x="4" y={px(y - 15.0)} width={px(frame.gutter - 8.0)} height="30" rx="5" tabindex="0" role="button" data-keys=""
                     aria-pressed={pressed.to_string()} aria-label={told(convicted).map_or_else(|| lane.to_string(), |standing| format!("{lane}, {standing}"))} onkeydown={key} />

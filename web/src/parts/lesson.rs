@@ -10,8 +10,9 @@ use crate::document::Document;
 use crate::js;
 use crate::model::lesson::{Lesson, Outcome};
 use crate::model::{Action, Computing};
+use crate::parts::emits;
 use crate::scenarios::{self, LESSONS};
-use crate::words::{self as all_words, bar, lesson as words, own};
+use crate::words::{self as all_words, bar, lesson as words};
 
 /// What the panel needs.
 #[derive(PartialEq)]
@@ -68,8 +69,7 @@ fn open_file(props: &Props) -> Html {
 
 /// Says that a run comes from a file, and offers to run its scenario again.
 fn recorded(file: &str, props: &Props) -> Html {
-    let on = props.on.clone();
-    let again = Callback::from(move |_: MouseEvent| on.emit(Action::RunAgain));
+    let again = emits(&props.on, Action::RunAgain);
     html! {
         <div class="note" data-testid="recorded"><p>{ words::recorded(file) }</p>
             if !props.scenario.is_empty() { <button data-testid="run-again" onclick={again}>{ words::RUN_AGAIN }</button> }
@@ -108,7 +108,7 @@ fn about(props: &Props) -> Html {
             <>
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>{ seed }
                 <p>{ explained(props.scenario.about()) }</p>
-                if props.file.is_none() { <p>{ if props.name == own::NAME { own::TEXT } else { words::OWN } }</p> }
+                if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
                 { off }
                 { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.scenario, &props.on) }
             </>
@@ -120,10 +120,7 @@ fn about(props: &Props) -> Html {
 fn page(lesson: Lesson, on: &Callback<Action>) -> Html {
     let Lesson { of, page, chosen, outcome, .. } = lesson;
     let shown = lesson.shown();
-    let send = |action: Action| {
-        let on = on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(action.clone()))
-    };
+    let send = |action: Action| emits(on, action);
     let choice = |(place, (text, _)): (usize, &(&'static str, &'static str))| {
         let class = match outcome {
             Outcome::Came(right) if right == place => Some("ok"),

@@ -17,6 +17,7 @@ use yew::prelude::*;
 
 use crate::js;
 use crate::model::{Action, Notice};
+use crate::parts::emits;
 use crate::shared::Shared;
 use crate::words::act;
 
@@ -108,8 +109,7 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
         let mut wanted = LiteMap::new();
         wanted.insert(id, edit);
         let command = Command::Reconfigure { node: leader, change: change(&wanted) };
-        let on = on.clone();
-        let click = Callback::from(move |_: MouseEvent| on.emit(Action::Act(command.clone())));
+        let click = emits(on, Action::Act(command));
         html! { <button data-testid={edit.name()} onclick={click}>{ edit.words(changing) }</button> }
     };
     html! {

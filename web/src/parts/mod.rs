@@ -27,3 +27,12 @@ pub mod stage;
 pub mod steps;
 pub mod table;
 pub mod timeline;
+
+use yew::{Callback, MouseEvent};
+
+use crate::model::Action;
+
+/// A click handler that sends one action.
+pub fn emits(on: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    on.reform(move |_| action.clone())
+}

@@ -62,7 +62,7 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
         emphasis.chosen.then_some("chosen")
     );
     html! {
-        <g {class} key={id.0} data-role={face::role_words(shape.role)} data-testid={format!("node-{id}")} onclick={click}
+        <g {class} key={id.0} data-role={shape.role.name()} data-testid={format!("node-{id}")} onclick={click}
             data-node={id.to_string()} data-part={part_name(shape.part)} data-term={shape.term.0.to_string()} data-status={status_name(shape.liveness)} data-threat={shape.threat.as_ref().map(|threat| threat.level)} data-hue={hue(shape.term).to_string()}>
             <circle class="halo" cx={px(x)} cy={px(y)} r={px(layout.radius + 14.0)} />
             <circle class="body" cx={px(x)} cy={px(y)} r={px(radius)} tabindex="0" role="button" data-keys=""

@@ -10,6 +10,7 @@ use yew::prelude::*;
 use crate::js;
 use crate::model::Action;
 use crate::model::insight::Lies;
+use crate::parts::emits;
 use crate::source::Offers;
 use crate::words::act;
 
@@ -21,8 +22,7 @@ fn button(
     command: Command,
     on: &Callback<Action>,
 ) -> Html {
-    let on = on.clone();
-    let click = Callback::from(move |_: MouseEvent| on.emit(Action::Act(command.clone())));
+    let click = emits(on, Action::Act(command));
     html! {
         <button {class} data-testid={test} onclick={click} aria-keyshortcuts={key}>{ text }if let Some(key) = key { <kbd aria-hidden="true">{ key }</kbd> }</button>
     }

@@ -53,8 +53,9 @@ impl Choice {
             Profile::Lan | Profile::Throughput => format!("[protocol-config]\nprofile = \"{}\"\n", profile.name()),
         };
         format!(
-            "name = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{rest}",
+            "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{rest}",
             words::NAME,
+            words::TEXT,
             protocol.name(),
             machine.name(),
             voters + spare,

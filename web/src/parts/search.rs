@@ -8,6 +8,7 @@ use yew::prelude::*;
 use super::icons::{Icon, glyph};
 use crate::js;
 use crate::model::Action;
+use crate::parts::emits;
 use crate::words::{inspect, search as words};
 
 /// What the field needs.
@@ -28,10 +29,7 @@ pub const FIELD: &str = "#search";
 #[component]
 pub fn SearchField(props: &Props) -> Html {
     use_effect_with((), |()| js::focus(FIELD));
-    let send = |action: Action| {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(action.clone()))
-    };
+    let send = |action: Action| emits(&props.on, action);
     let typed = {
         let on = props.on.clone();
         Callback::from(move |event: InputEvent| on.emit(Action::Search(Some(js::field_text(&event)))))

@@ -9,14 +9,12 @@ use yew::prelude::*;
 use super::icons::{Icon, glyph};
 use crate::js;
 use crate::model::Action;
+use crate::parts::emits;
 use crate::words::{inspect, share as words};
 
 /// The dialog, over everything else. A link holds a scenario: a run without one can only be saved.
 pub fn share(note: &str, lecture: bool, has_scenario: bool, on: &Callback<Action>) -> Html {
-    let close = {
-        let on = on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(None)))
-    };
+    let close = emits(on, Action::Sheet(None));
     let submit = {
         let on = on.clone();
         Callback::from(move |event: SubmitEvent| {

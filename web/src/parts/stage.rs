@@ -24,6 +24,7 @@ use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
 use crate::model::selection::{Selection, Sheet, Tool};
 use crate::model::{Action, hint};
+use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};
 use crate::scene::layout::Layout;
 use crate::scene::motion::{self, Micros, Pace, fade};
@@ -246,10 +247,7 @@ fn moving(props: &Props) -> Html {
             { for travelling.iter().map(|moving| {
                 let (id, copy) = moving.key;
                 let selected = *selection == Some(Selection::Message(id, copy));
-                let click = {
-                    let on = on.clone();
-                    Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Message(id, copy)))))
-                };
+                let click = emits(on, Action::Select(Some(Selection::Message(id, copy))));
                 let look = face::message(&moving.message.content);
                 let class = classes!("message", selected.then_some("selected"), moving.message.held.then_some("held"));
                 html! {
@@ -327,10 +325,7 @@ pub(super) fn legend(props: &LegendProps) -> Html {
 
 /// What is done to the whole stage.
 fn tools(props: &Props) -> Html {
-    let send = |action: Action| {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(action.clone()))
-    };
+    let send = |action: Action| emits(&props.on, action);
     if let Tool::Partition(chosen) = &props.tool {
         return html! {
             <div class="tools deciding">
@@ -360,8 +355,7 @@ fn tools(props: &Props) -> Html {
 
 /// Opens the search.
 pub(super) fn search(on: &Callback<Action>) -> Html {
-    let on = on.clone();
-    let click = Callback::from(move |_: MouseEvent| on.emit(Action::Search(Some(String::new()))));
+    let click = emits(on, Action::Search(Some(String::new())));
     html! { <button class="square" title={texts::OPEN} aria-label={texts::OPEN} data-testid="search" onclick={click}>{ glyph(Icon::Lens) }</button> }
 }
 
@@ -386,17 +380,16 @@ pub struct HintProps {
 
 /// One line that says what to try next.
 pub fn hint_line(props: &HintProps) -> Html {
+    let device = if js::media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
     let text = match props.gone {
         Some(true) => hints::REFUSED.to_owned(),
         Some(false) => hints::GONE.to_owned(),
         None => match &props.instead {
             Some(instead) => instead.clone(),
             None if props.choosing => act::PARTITION_HINT.to_owned(),
-            None => hint::next(&props.view, props.playing, props.offers),
+            None => hint::next(&props.view, props.playing, props.offers, device),
         },
     };
-    // Where there is no pointer there are no keys to press either.
-    let text = if js::media("(hover: none)") { hints::without_keys(&text) } else { text };
     match props.asks.clone() {
         Some(on) => {
             let open = Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(Some(Sheet::Lesson))));

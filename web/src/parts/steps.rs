@@ -4,11 +4,12 @@
 //! its words: a click goes there.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::Step;
+use quorumscope_lab::scenario::{Step, read_span};
 use yew::prelude::*;
 
 use crate::document::Document;
 use crate::model::Action;
+use crate::parts::emits;
 use crate::parts::glossary::explained;
 use crate::scene::motion::Micros;
 use crate::words::lesson as words;
@@ -35,8 +36,7 @@ pub fn with_moments(text: &str, on: &Callback<Action>) -> Html {
 }
 
 fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
-    let on = on.clone();
-    let go = Callback::from(move |_: MouseEvent| on.emit(Action::Seek(time)));
+    let go = emits(on, Action::Seek(time));
     html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={go}>{ text.to_owned() }</button> }
 }
 
@@ -54,33 +54,20 @@ fn time_text(time: Time) -> String {
 
 /// What a step waits for and does, in the words of scenario files without their signs.
 fn told(step: &Step) -> String {
-    let text = step.text();
-    let told = match (&step.wait, text.split_once(": ")) {
-        (None, Some((_, action))) => action,
-        (Some(_), _) | (None, None) => text.as_str(),
-    };
+    let told = step.action_text().filter(|_| step.wait.is_none()).unwrap_or_else(|| step.text());
     told.replace(['"', '{', '}', '='], "").split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The parts of a text, those that are a time of the run with it: `at 1.7 s`, but not `for 2 s`.
+/// Splits a text at its links. A time in brackets, such as `[1.7 s]`, links to that moment of the run.
 fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
-    /// What stands before a time of the run; before a span stand other words.
-    const BEFORE: [&str; 4] = ["at ", "after ", "before ", "until "];
     let mut pieces = Vec::new();
     let mut rest = text;
-    let mut looked = 0;
-    while let Some(end) = rest[looked..].find(" s").map(|place| looked + place) {
-        let number = rest[..end].trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.').len();
-        let is_word = rest[end + 2..].starts_with(|letter: char| letter.is_alphanumeric());
-        let before = rest[..number].to_lowercase();
-        match rest[number..end].parse::<f64>() {
-            Ok(seconds) if !is_word && BEFORE.iter().any(|word| before.ends_with(word)) => {
-                pieces.extend([(&rest[..number], None), (&rest[number..end + 2], Some(seconds * 1_000_000.0))]);
-                rest = &rest[end + 2..];
-                looked = 0;
-            }
-            Ok(_) | Err(_) => looked = end + 2,
-        }
+    while let Some((before, link)) = rest.split_once('[')
+        && let Some((time, after)) = link.split_once(']')
+        && let Ok(span) = read_span(&time.replace(' ', ""))
+    {
+        pieces.extend([(before, None), (time, Some(span.0 as f64))]);
+        rest = after;
     }
     pieces.push((rest, None));
     pieces
@@ -94,12 +81,12 @@ mod tests {
     use crate::scenarios;
 
     #[test]
-    fn a_time_of_the_run_is_told_from_a_span_and_from_a_word() {
+    fn only_a_time_in_brackets_is_a_link() {
         let times =
             |text| pieces(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>();
-        assert_eq!(times("At 1.7 s it heals, before 4 s not."), [("1.7 s", 1_700_000.0), ("4 s", 4_000_000.0)]);
-        assert_eq!(times("It waits for 2 s at 3 seconds at most."), []);
-        assert_eq!(pieces("At 2 s.").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
+        assert_eq!(times("At [1.7 s] it heals, before [4 s] not."), [("1.7 s", 1_700_000.0), ("4 s", 4_000_000.0)]);
+        assert_eq!(times("It waits for 2 s at [n3]."), []);
+        assert_eq!(pieces("At [2 s].").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use yew::prelude::*;
 use super::glossary::{explained, hinted};
 use crate::model::Action;
 use crate::model::selection::Selection;
+use crate::parts::emits;
 use crate::scene::ring::hue;
 use crate::scene::table::{Arriving, Cell, Row, Table, table};
 use crate::shared::Shared;
@@ -103,10 +104,7 @@ fn cell_of(row: &Row, cell: &Cell, index: LogIndex, differs: bool, props: &Props
     let look = face::entry(entry);
     let node = row.node;
     let selected = props.selection == Some(Selection::Entry(node, index));
-    let click = {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Entry(node, index)))))
-    };
+    let click = emits(&props.on, Action::Select(Some(Selection::Entry(node, index))));
     let state = words::state(cell.committed, cell.durable);
     let class = classes!(
         "entry",

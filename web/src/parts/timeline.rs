@@ -16,6 +16,7 @@ use crate::model::Action;
 use crate::model::cursor::Marks;
 use crate::model::search::Hit;
 use crate::model::speed::Speed;
+use crate::parts::emits;
 use crate::scene::motion::Micros;
 use crate::scene::ring::hue;
 use crate::scene::ruler::{Ruler, label};
@@ -119,8 +120,7 @@ pub fn TimelineBar(props: &Props) -> Html {
 }
 
 fn zoom(icon: Icon, title: &'static str, factor: f64, on: &Callback<Action>) -> Html {
-    let on = on.clone();
-    html! { <button class="square small" {title} aria-label={title} onclick={Callback::from(move |_: MouseEvent| on.emit(Action::Zoom(factor)))}>{ glyph(icon) }</button> }
+    html! { <button class="square small" {title} aria-label={title} onclick={emits(on, Action::Zoom(factor))}>{ glyph(icon) }</button> }
 }
 
 #[derive(PartialEq)]
@@ -133,8 +133,7 @@ struct ControlsProps {
 
 fn controls(props: &ControlsProps) -> Html {
     let button = |icon: Icon, title: &'static str, test: &'static str, class: &'static str, action: Action| {
-        let on = props.on.clone();
-        let click = Callback::from(move |_: MouseEvent| on.emit(action.clone()));
+        let click = emits(&props.on, action);
         html! { <button class={classes!("square", class)} {title} aria-label={title} data-testid={test} onclick={click}>{ glyph(icon) }</button> }
     };
     let speed = {
@@ -168,8 +167,7 @@ fn controls(props: &ControlsProps) -> Html {
 }
 
 fn follow(on: &Callback<Action>) -> Html {
-    let on = on.clone();
-    html! { <button class="primary" data-testid="follow" onclick={Callback::from(move |_: MouseEvent| on.emit(Action::ToEnd))}>{ words::FOLLOW }</button> }
+    html! { <button class="primary" data-testid="follow" onclick={emits(on, Action::ToEnd)}>{ words::FOLLOW }</button> }
 }
 
 #[derive(PartialEq)]

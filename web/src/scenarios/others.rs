@@ -111,8 +111,8 @@ pub static OTHERS: [Built; 34] = [
         2_000,
         &[
             "n1 cannot reach n4 and n5. Step and see which way x = 1 takes.",
-            "At 3.6 s n3 crashes. Who feeds the two from then on?",
-            "At 5 s a client reads at n4. What is that answer waiting for?",
+            "At [3.6 s] n3 crashes. Who feeds the two from then on?",
+            "At [5 s] a client reads at n4. What is that answer waiting for?",
         ],
         include_str!("../../../tests/scenarios/zones.toml"),
     ),
@@ -123,7 +123,7 @@ pub static OTHERS: [Built; 34] = [
         0,
         &[
             "n5 wins the first election: votes know nothing of zones. How long does it lead, and who follows it?",
-            "At 4 s n1 and n2 crash. Watch n3 take over, and hand back once n2 has returned.",
+            "At [4 s] n1 and n2 crash. Watch n3 take over, and hand back once n2 has returned.",
         ],
         include_str!("../../../tests/scenarios/leader-zones.toml"),
     ),
@@ -145,7 +145,7 @@ pub static OTHERS: [Built; 34] = [
         2_000,
         &[
             "n4 subscribes to the keys under cart. Which bodies does it get, and what stands in its log for the others?",
-            "At 2.5 s cart/2 is read at n4, and then user. Why does it refuse one of them?",
+            "At [2.5 s] cart/2 is read at n4, and then user. Why does it refuse one of them?",
         ],
         include_str!("../../../tests/scenarios/edge.toml"),
     ),
@@ -223,7 +223,7 @@ pub static OTHERS: [Built; 34] = [
         1_000,
         &[
             "The primary crashes in a moment. A request waits: who gives up on the view, and who leads the next one?",
-            "Crash n2 as well, before 4 s. What goes on with two of four, and what does not?",
+            "Crash n2 as well, before [4 s]. What goes on with two of four, and what does not?",
         ],
         include_str!("../../../tests/scenarios/pbft-silent-primary.toml"),
     ),

@@ -45,7 +45,7 @@ pub mod act {
     pub const KEYS_EXAMPLE: &str = "keys, as: x cart";
     /// How a key names more than itself.
     pub const KEYS_HINT: &str =
-        "As an edge it gets what is committed of these keys. With “cart” come “cart/1”, “cart/2” and so on.";
+        "An edge receives the committed changes to these keys. “cart” includes “cart/1”, “cart/2” and so on.";
     /// Gets a vote.
     pub const PROMOTE: &str = "Promote";
     /// Loses its vote and stays.
@@ -67,7 +67,7 @@ pub mod act {
     /// Ask for it, there.
     pub const ASK_AS_OPERATOR: &str = "Ask as the operator";
     /// What comes of it.
-    pub const EPOCH_HINT: &str = "The operator's request ends this epoch where it is executed; a quorum of the old voters signs the state there, and the next epoch begins with the new ones.";
+    pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
     /// A change that takes every vote.
     pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
     /// A form in which everything stays.
@@ -156,7 +156,7 @@ pub mod act {
     /// Lie together with those who lie already.
     #[must_use]
     pub fn together(others: &[quorumscope_core::types::NodeId]) -> String {
-        let names = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let names = crate::words::joined(others, ", ");
         format!("with {names}")
     }
 

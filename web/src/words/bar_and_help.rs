@@ -71,7 +71,7 @@ pub mod share {
     /// Title.
     pub const TITLE: &str = "Share this moment";
     /// Over the note.
-    pub const NOTE: &str = "A note for those who open the link (optional)";
+    pub const NOTE: &str = "A note to show with the link (optional)";
     /// An example of one.
     pub const NOTE_EXAMPLE: &str = "n1 has just crashed. Who can win the next election?";
     /// Beside the tick.
@@ -82,7 +82,7 @@ pub mod share {
     pub const SAVE: &str = "Save as a trace file";
     /// In the place of a link.
     pub const NO_LINK: &str = "A link holds a scenario, and this run has none: it comes from a live cluster or from a file. \
-        Save what was recorded, and hand the file on.";
+        Save the trace and share that file.";
     /// Over a note that came with a link.
     pub const FROM_LINK: &str = "Note";
 }
@@ -149,7 +149,6 @@ pub mod notice {
     /// A step of the scenario was skipped.
     #[must_use]
     pub fn skipped(at: Time, reason: &str) -> String {
-        let reason = reason.replace("nobody: ", "nobody, as ");
         format!("Skipped the scenario's step at {}: {reason}.", crate::words::marks::clock(at.0 as f64))
     }
 
@@ -185,7 +184,7 @@ pub mod help {
         ("Space", "play, pause"),
         ("→  ←", "one event forward, back"),
         ("Shift → ←", "to the next mark, the mark before"),
-        ("Home  End", "to the beginning, to the end of what is known"),
+        ("Home  End", "to the beginning, to the last record"),
         ("−  +", "slower, faster"),
         ("1 … 9", "select a node; in lecture mode ring, lanes, log, votes or blocks"),
         ("K", "crash the selected node, or restart it"),
@@ -205,7 +204,7 @@ pub mod help {
         ("B  .", "black screen; any key brings the picture back"),
         (
             "N  Shift N",
-            "while a search is open, the next place found, the one before; else the lesson's question or next page",
+            "while a search is open, the next or previous match; otherwise the lesson's question or next page",
         ),
         ("I", "open or close the inspector, in lecture mode and on a phone"),
         ("Ctrl Z  Ctrl Y", "undo, redo"),
@@ -222,8 +221,8 @@ pub mod help {
         ("● green", "an entry is committed"),
         ("✕ red", "a node crashed; on the stage, a message was lost"),
         ("↻", "a node started again"),
-        ("⇄  ↩", "a replica goes over to PBFT, or is back in two rounds"),
-        ("⚑", "another epoch begins: others vote from here on"),
+        ("⇄  ↩", "a replica switches to PBFT, or back to two rounds"),
+        ("⚑", "a new epoch begins: the voters change"),
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc round a node", "the time until its timer runs out"),

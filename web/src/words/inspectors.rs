@@ -49,7 +49,7 @@ pub mod inspect {
     /// Nothing stands in it.
     pub const EMPTY: &str = "empty";
     /// What a leader knows.
-    pub const PROGRESS: &str = "Knows of its followers";
+    pub const PROGRESS: &str = "Follower progress";
     /// The chain behind it.
     pub const CHAIN: &str = "What led to it";
     /// Client operations.
@@ -59,7 +59,7 @@ pub mod inspect {
     /// Checks.
     pub const CHECKS: &str = "Checks, after every event";
     /// No operations yet.
-    pub const NO_OPERATIONS: &str = "None yet. Ask for something below.";
+    pub const NO_OPERATIONS: &str = "None yet. Send a request below.";
     /// The scenario's own expectations.
     pub const EXPECTED: &str = "This scenario expects";
     /// Message: from.
@@ -133,8 +133,8 @@ pub mod inspector {
     /// Whom a liar deceives.
     #[must_use]
     pub fn against(against: &[Endpoint]) -> String {
-        let names = against.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        if names.is_empty() { String::new() } else { format!("It picks out {names}.") }
+        let names = crate::words::joined(against, ", ");
+        if names.is_empty() { String::new() } else { format!("It targets {names}.") }
     }
 
     /// Which epoch a node is in.
@@ -279,6 +279,7 @@ pub mod inspector {
 
 /// Questions that the inspector answers.
 pub mod insight {
+    use quorumscope_core::record::Role;
     use quorumscope_core::types::{LogIndex, NodeId};
     use quorumscope_lab::trace::face::{self, Ring};
     use quorumscope_lab::trace::members::Part;
@@ -300,17 +301,18 @@ pub mod insight {
         let (look, part) = (view.role_face(shown), view.part(node));
         let is_voter = matches!(part, Part::Voter | Part::Joining | Part::Leaving);
         if look.ring == Ring::Small && (is_voter || matches!(part, Part::StandsBy | Part::Retired)) {
-            return format!("Why has {node} no vote?");
+            return format!("Why does {node} have no vote?");
         }
         if look.ring == Ring::Crossed {
             return format!("Why is {node} down?");
         }
         let role = face::standing(look, part);
-        let article = match look.ring {
-            Ring::Paused | Ring::Crossed => "",
-            Ring::Small if part == Part::Spare => "",
-            Ring::Plain | Ring::Dashed | Ring::Crowned | Ring::Small if role.starts_with(['e', 'o']) => "an ",
-            Ring::Plain | Ring::Dashed | Ring::Crowned | Ring::Small => "a ",
+        let article = match (look.ring, shown.status.role) {
+            (Ring::Paused, _) => "",
+            (Ring::Small, _) if part == Part::Spare => "",
+            // A leader without a crown is "an old leader".
+            (Ring::Small, Role::Observer | Role::Edge) | (Ring::Plain, Role::Leader) => "an ",
+            _ => "a ",
         };
         format!("Why is {node} {article}{role}?")
     }
@@ -318,7 +320,7 @@ pub mod insight {
     /// Why these vote and no others.
     #[must_use]
     pub fn voters(view: &View) -> String {
-        let names = view.voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let names = crate::words::joined(&view.voters, ", ");
         format!("Why do {names} vote?")
     }
 

@@ -27,17 +27,11 @@ pub fn flight(flight: &Flight) -> String {
 /// A node knows that an entry is committed.
 #[must_use]
 pub fn learned(node: NodeId, index: LogIndex) -> String {
-    format!("{node} knows that all up to entry {} is committed", index.0)
+    format!("{node} knows that the log up to entry {} is committed", index.0)
 }
 
 /// Too much happened.
 #[must_use]
 pub fn left_out(count: u64) -> String {
     format!("{count} more messages are not drawn: show less time (]).")
-}
-
-/// A short label for a node's role. Spare and retired nodes show as having no vote.
-#[must_use]
-pub fn short(standing: &str) -> String {
-    standing.replace(", no vote", "")
 }

@@ -73,18 +73,19 @@ pub mod lesson {
     pub const COMPUTING: &str = "Not there yet";
     /// A live cluster.
     pub const LIVE_TEXT: &str =
-        "These are native nodes. They talk through the relay, and what you see are the records that they send.";
+        "These are native nodes. They talk through the relay, and the page shows the records that they send.";
     /// What to try with it.
     pub const LIVE_TRIES: [&str; 3] = [
         "Select the leader and crash it. Once their timers have run out, the others elect the next.",
-        "Press Space to stand still, choose 1/40 and play it again slowly.",
+        "Press Space to pause, choose 1/40 and play it again slowly.",
         "Set a key, then read it back through another node.",
     ];
     /// A scenario from a link or a file.
-    pub const OWN: &str = "This run came with a link. All that was done in it is a step of its scenario: step through it, or change it from any moment on.";
+    pub const OWN: &str =
+        "This run came with a link. Its scenario lists every action. Step through it, or change it from any moment on.";
     /// What to try with it.
     pub const OWN_TRIES: [&str; 2] =
-        ["Jump from mark to mark with Shift → and Shift ←.", "Select what looks odd and read why it is so."];
+        ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];
 }
 
 /// A run of one's own.

@@ -34,6 +34,11 @@ pub fn computing(computing: &crate::model::Computing) -> String {
     format!("Computing “{name}”{so_far}.")
 }
 
+/// Joins the names of nodes or clients.
+fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
 /// The product's name.
 pub const NAME: &str = "Quorumscope";
 
@@ -52,7 +57,7 @@ pub mod regions {
     /// The log table.
     pub const LOG: &str = "Logs of all nodes";
     /// The board.
-    pub const BOARD: &str = "What the replicas have heard of each other";
+    pub const BOARD: &str = "Votes that the replicas have received";
     /// What covers everything.
     pub const BLANK: &str = "Show the picture again";
     /// The panel at the right.

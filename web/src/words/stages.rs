@@ -148,7 +148,7 @@ pub mod board {
     }
 
     /// What the marks of a tree mean.
-    pub const TREE_KEY: &str = "A box is a block, its number the view; filled ✓: committed somewhere; ◆ a quorum has voted for it; H: whose highest certificate is for it; L: who is locked on it.";
+    pub const TREE_KEY: &str = "A box is a block, its number the view; filled ✓: committed somewhere; ◆ a quorum has voted for it; H: replicas whose highest certificate is for it; L: replicas locked on it.";
     /// A node that does not run has heard nothing.
     pub const DOWN: &str = "does not run";
     /// Nothing yet.
@@ -164,7 +164,7 @@ pub mod board {
     /// None is expected.
     pub const NEVER: &str = "none expected";
     /// The tree.
-    pub const TREE: &str = "Blocks, each after the one that it follows";
+    pub const TREE: &str = "Tree of blocks";
     /// Locked.
     pub const LOCK: &str = "L";
     /// Highest certificate.
@@ -204,7 +204,7 @@ pub mod board {
     pub fn by(sign: &str, nodes: &[NodeId], of: usize) -> String {
         match nodes.len() {
             all if all == of => format!("{sign} all"),
-            1..=3 => format!("{sign} {}", nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")),
+            1..=3 => format!("{sign} {}", crate::words::joined(nodes, " ")),
             some => format!("{sign} {some} of {of}"),
         }
     }
@@ -215,6 +215,21 @@ pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
     use quorumscope_lab::trace::face::{Conflict, Side};
+
+    /// Whether hints name keyboard shortcuts.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Device {
+        /// They do.
+        Keyboard,
+        /// They do not.
+        Touch,
+    }
+
+    impl Device {
+        fn keys(self, shortcut: &str) -> &str {
+            if self == Self::Keyboard { shortcut } else { "" }
+        }
+    }
 
     /// A node that does nothing, and what brings it back.
     #[derive(Clone, Copy, Debug)]
@@ -230,25 +245,30 @@ pub mod hints {
             if self.paused { "is paused" } else { "is down" }
         }
 
-        fn remedy(self) -> String {
+        fn remedy(self, device: Device) -> String {
+            let k = device.keys(" (K)");
+            let z = device.keys(" (Z)");
             let node = self.node;
-            if self.paused { format!("Let {node} go on (Z)") } else { format!("Restart {node} (K)") }
+            if self.paused { format!("Let {node} go on{z}") } else { format!("Restart {node}{k}") }
         }
     }
 
     /// While members change.
     #[must_use]
     pub fn joint(members: &Membership) -> String {
-        let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+        let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
         let (new, old) = (names(&members.voters), names(&members.outgoing));
-        format!("Joint: whatever is decided takes a majority of {new}, and also a majority of {old}.")
+        format!("Joint: every decision takes a majority of {new}, and also a majority of {old}.")
     }
 
     /// Nothing is there yet.
     pub const WAITING: &str = "Waiting for the first records.";
     /// An election, standing still.
-    pub const ELECTION_PAUSED: &str =
-        "An election is on. Press play, or step with → and watch the dots fill: each is a vote.";
+    #[must_use]
+    pub fn election_paused(device: Device) -> String {
+        let step = device.keys(", or step with →");
+        format!("An election is on. Press play{step} and watch the dots fill: each is a vote.")
+    }
     /// An election, running.
     pub const ELECTION: &str = "An election is on. The dots are votes: full is granted, dashed is on its way.";
     /// Soon.
@@ -257,8 +277,8 @@ pub mod hints {
     pub const NO_LEADER: &str = "Nobody leads now. The next timer to run out starts an election.";
     /// Why nothing can be decided, and what brings a stopped node back.
     #[must_use]
-    pub fn lacks(lacks: String, stopped: Option<Stopped>) -> String {
-        stopped.map_or_else(|| lacks.clone(), |stopped| format!("{lacks} {}.", stopped.remedy()))
+    pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
+        stopped.map_or_else(|| lacks.clone(), |stopped| format!("{lacks} {}.", stopped.remedy(device)))
     }
 
     /// The leader is paused, and the others do not know.
@@ -273,7 +293,7 @@ pub mod hints {
     pub const REFUSED: &str = "Nothing is connected, so there is nothing to see. Take the address that serve prints, or open the simulations.";
     /// Partitioned.
     pub const PARTITIONED: &str =
-        "The cluster is split. Ask for something on each side and see which can commit; then heal the links.";
+        "The cluster is split. Send a request to each side and see which can commit; then heal the links.";
 
     /// HotStuff, between two leaders.
     pub const IN_TURN: &str =
@@ -290,23 +310,23 @@ pub mod hints {
 
     /// A leader, and operations, where nodes may lie.
     #[must_use]
-    pub fn leader_and_liars(node: NodeId) -> String {
-        format!("{node} leads. Select it and make it Byzantine, or crash it (K): which of the two costs more?")
+    pub fn leader_and_liars(node: NodeId, device: Device) -> String {
+        let k = device.keys(" (K)");
+        format!("{node} leads. Select it and make it Byzantine, or crash it{k}: which of the two costs more?")
     }
 
     /// A leader that lies already.
     #[must_use]
     pub fn leader_lies(node: NodeId) -> String {
-        format!(
-            "{node} leads, and lies. Select it and read how; then look at what the others have heard of each other."
-        )
+        format!("{node} leads, and lies. Select it and read how; then compare the votes that the others received.")
     }
 
     /// A voter is down, and a spare node is available.
     #[must_use]
-    pub fn down_and_spare(down: NodeId, spare: NodeId) -> String {
+    pub fn down_and_spare(down: NodeId, spare: NodeId, device: Device) -> String {
+        let k = device.keys(" (K)");
         format!(
-            "{down} is down and {spare} has no vote. Restart {down} (K), or select {spare} and change voters: {spare} in the place of {down}."
+            "{down} is down and {spare} has no vote. Restart {down}{k}, or select {spare} and change voters: replace {down} with {spare}."
         )
     }
 
@@ -315,40 +335,39 @@ pub mod hints {
 
     /// Before the first election.
     #[must_use]
-    pub fn first(node: NodeId) -> String {
-        format!("{node}'s timer is about to run out. Press ▶ or Space and watch it ask for votes.")
+    pub fn first(node: NodeId, device: Device) -> String {
+        let space = device.keys(" or Space");
+        format!("{node}'s timer is about to run out. Press ▶{space} and watch it ask for votes.")
     }
 
     /// A leader, and nothing asked for.
     #[must_use]
-    pub fn leader(node: NodeId) -> String {
-        format!("{node} leads. Ask for something (P) and follow it into the logs, or select {node} and crash it (K).")
+    pub fn leader(node: NodeId, device: Device) -> String {
+        let p = device.keys(" (P)");
+        let k = device.keys(" (K)");
+        format!("{node} leads. Send a request{p} and follow it into the logs, or select {node} and crash it{k}.")
     }
 
     /// A leader, and operations.
     #[must_use]
-    pub fn leader_and_clients(node: NodeId) -> String {
-        format!("{node} leads. Crash it (K), or draw a partition (X) that leaves it with a minority.")
+    pub fn leader_and_clients(node: NodeId, device: Device) -> String {
+        let k = device.keys(" (K)");
+        let x = device.keys(" (X)");
+        format!("{node} leads. Crash it{k}, or draw a partition{x} that leaves it with a minority.")
     }
 
     /// A leader of a live cluster.
     #[must_use]
-    pub fn leader_live(node: NodeId) -> String {
-        format!("{node} leads. Crash it (K) and watch the others elect the next; pause to go back over it slowly.")
+    pub fn leader_live(node: NodeId, device: Device) -> String {
+        let k = device.keys(" (K)");
+        format!("{node} leads. Crash it{k} and watch the others elect the next; pause to go back over it slowly.")
     }
 
     /// A leader, and a node that is down.
     #[must_use]
-    pub fn leader_and_stopped(leader: NodeId, stopped: Stopped) -> String {
+    pub fn leader_and_stopped(leader: NodeId, stopped: Stopped, device: Device) -> String {
         let Stopped { node, .. } = stopped;
-        format!("{leader} leads and {node} {}. {} and watch its log catch up.", stopped.state(), stopped.remedy())
-    }
-
-    /// The same line where there are no keys.
-    #[must_use]
-    pub fn without_keys(line: &str) -> String {
-        let keys = [" (P)", " (K)", " (Z)", " (X)", " (Shift ←)", " or Space", ", or step with → and"];
-        keys.iter().fold(line.to_owned(), |line, key| line.replace(key, if key.starts_with(',') { " and" } else { "" }))
+        format!("{leader} leads and {node} {}. {} and watch its log catch up.", stopped.state(), stopped.remedy(device))
     }
 
     /// `n3, n4 and n5`.
@@ -362,7 +381,8 @@ pub mod hints {
 
     /// Something broke.
     #[must_use]
-    pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool) -> String {
+    pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool, device: Device) -> String {
+        let back = device.keys(" (Shift ←)");
         if let Some(conflict) = conflict {
             let side = |side: &Side| format!("{} on {}", side.label, and(&side.nodes));
             let sides = conflict.sides.iter().map(side).collect::<Vec<_>>().join(", ");
@@ -378,6 +398,6 @@ pub mod hints {
                 "A property is broken at this very moment: {property}. Read what just happened, and select it to ask why."
             );
         }
-        format!("A property is broken: {property}. Jump back to the red triangle (Shift ←) and ask why.")
+        format!("A property is broken: {property}. Jump back to the red triangle{back} and ask why.")
     }
 }

@@ -84,7 +84,7 @@ pub enum KeyError {
 }
 
 impl Ed25519Ring {
-    /// Takes the key of an identity; once more is no error.
+    /// Registers an identity's key. Repeating a registration is allowed.
     ///
     /// # Errors
     /// A key that is malformed or of small order, one that another node has (one signature would count as two

@@ -1,9 +1,7 @@
 //! Signature verification by the rules of ZIP 215.
 //!
-//! Those of ZIP 215. Of a key `A`, a signature `(R, s)` and a message `M`, with
-//! `k = SHA-512(R ‖ A ‖ M)`: `A` and `R` decode, in any encoding; `s` is below
-//! the order of the group, so that nobody makes a second signature of one; and
-//! `[8][s]B = [8]R + [8][k]A`.
+//! Given a key `A`, a signature `(R, s)` and a message `M`, with `k = SHA-512(R ‖ A ‖ M)`: `A` and `R` decode, in any
+//! encoding; `s` is below the order of the group, which prevents malleability; and `[8][s]B = [8]R + [8][k]A`.
 //!
 //! A batch asks the same of a random combination of all equations:
 //! `[8]([Σzs]B − Σ[z]R − Σ[zk]A) = 0`. Where each holds, so does the sum; where

@@ -1,8 +1,7 @@
 //! What can a controller ask of a cluster, and how is it written?
 //!
-//! A command has three forms: the value, its bytes in a log entry, and the text
-//! that people write and read. What is no word cannot be in it, so that each
-//! command has a text. What becomes of it is `cluster`'s matter.
+//! A command has three forms: a value, bytes in a log entry, and text. Each argument must be a single word, so that
+//! every command has a text form. `cluster` executes commands.
 
 use core::fmt;
 use core::str::FromStr;
@@ -29,7 +28,7 @@ pub struct Command {
     pub word: String,
     /// A number: the capacity, amount or version. 0 where there is none.
     pub number: u64,
-    /// How long an allocation lives; 0 for good.
+    /// The allocation's lifetime; 0 for unlimited.
     pub ttl: Span,
 }
 
@@ -72,7 +71,7 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
     (Verb::Slash, "slash", "node", true, true),
 ];
 
-/// A text that is no command of this machine.
+/// The text is not a command of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "write \"join node n1 zone-a 8\", \"leave node n1\", \"spawn agent a1 n1\", \"kill agent a1\", \
@@ -110,7 +109,7 @@ impl Command {
         postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
     }
 
-    /// Reads a command back; names that are no words are refused.
+    /// Decodes a command. Each name must be a single word.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;

@@ -1,8 +1,6 @@
 //! The encoding of session commands and answers.
 //!
-//! The payload of a command entry and the answer to it, as values and as bytes.
-//! What a leader and an edge look at without applying it is read here as well.
-//! Read `session` for what a payload does.
+//! Leaders and edges also use this module to inspect a payload without applying it. `session` applies payloads.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,7 @@
 //! The trailer of a snapshot, after sessions and machine state.
 //!
-//! Nothing, in most: then the bytes end there. Otherwise the ranges that a part
-//! holds, and behind them, where anybody was convicted, whether these ranges
-//! mean anything, and who.
+//! The trailer is usually empty. Otherwise it lists the ranges of a partial state. If there are convictions, a flag
+//! follows that says whether the ranges apply, and then the convictions.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +14,7 @@ pub(super) struct Rest<'a> {
     pub(super) convicted: &'a [Conviction],
 }
 
-/// What stands behind the ranges.
+/// The convictions, which follow the ranges.
 #[derive(Serialize, Deserialize)]
 struct Verdicts<C> {
     is_a_part: bool,

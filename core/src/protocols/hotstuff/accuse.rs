@@ -1,10 +1,7 @@
 //! Detection and accusation of Byzantine replicas.
 //!
-//! It listens to what it has verified, and what convicts a node is passed on and
-//! ordered like a request ([`evidence`](crate::replica::evidence)): each replica that holds it
-//! proposes it when its turn comes. A replica that is convicted keeps its vote
-//! and its turns: who is in the instance does not change within it, and a leader
-//! that does nothing costs a view, whichever node it is.
+//! A replica checks verified messages for [`evidence`](crate::replica::evidence). It forwards what it finds, and
+//! proposes it when it leads. A convicted replica keeps its vote and its turns, because an instance has fixed members.
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use crate::replica::evidence::{Accuser, Attestation, Signed};

@@ -1,9 +1,8 @@
 //! Durable state.
 //!
-//! Its promises, its highest certificate, what it has committed, and the blocks
-//! since the last stable checkpoint: of a certified block a quorum holds copies
-//! that survive, so that a node that lacks it finds it. A write carries what has
-//! changed; [`Hard::absorb`] puts it to what is there.
+//! A replica stores its promises, its highest certificate, its commit point, and the blocks since the last stable
+//! checkpoint. A quorum therefore has a durable copy of each certified block. A write carries only the changes, and
+//! [`Hard::absorb`] merges them.
 
 use std::sync::Arc;
 

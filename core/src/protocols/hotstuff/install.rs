@@ -1,11 +1,9 @@
 //! State transfer, for a replica whose missing blocks are pruned.
 //!
-//! A node that is asked for blocks that it has no longer answers with the proof of
-//! its checkpoint. The snapshot is fetched in parts (`replica::transfer`), written,
-//! and once it is durable it takes the place of the state; blocks after it are
-//! fetched as always. What clients had asked for may be executed in that state
-//! already: the pool forgets it, and clients ask again. The state that an instance
-//! begins with is from before all of its blocks and requests, which stay (`instance`).
+//! A peer that has pruned the requested blocks answers with its checkpoint certificate. The replica fetches the
+//! snapshot in chunks (`replica::transfer`), stores it and restores from it. Then it fetches later blocks as usual. It
+//! clears its request pool, because the snapshot may include those requests, and clients retry. It keeps blocks and
+//! requests if the snapshot is the instance's initial state (`instance`).
 
 use std::sync::Arc;
 

@@ -1,27 +1,19 @@
 //! The start and end of an instance.
 //!
-//! **The end.** The voters stay the same within an instance. The first block in
-//! order that changes them is the last one that is executed: what is ordered after it is
-//! void, and its requests wait for the next instance. The other two blocks
-//! of its three-chain have to follow all the same, so leaders that see it below
-//! propose empty ones (what comes after it only empties the pipe). Its state is made
-//! whatever the checkpoint interval, with the new members; and it is no
-//! checkpoint of this instance, for a node that took it for one would not know that
-//! it is the last. Whether a committed block is the end can be read from the
-//! block, so nothing is written about it.
+//! **The end.** An instance has fixed voters. It executes nothing after the first block that changes them, and later
+//! requests wait for the next instance. Leaders propose empty blocks to complete that block's three-chain. Replicas
+//! always snapshot the final state, with the new members. The snapshot is not a checkpoint of this instance, because a
+//! checkpoint does not say that it is the last. The block itself shows that it is final, so replicas store no extra
+//! marker.
 //!
-//! A replica that has ended takes no part in views any more. It holds the
-//! certificate that proves the end to anybody and says that again, after
-//! longer and longer pauses and to a node that still talks of views: one such
-//! replica is enough to bring all the others here.
+//! After the end, a replica ignores views. It repeats the final certificate with growing pauses, and sends it to any
+//! peer that is still in a view. One such replica is enough to bring all others to the end.
 //!
-//! **The beginning.** The block before all others has the hash of state and
-//! instance, its view is 0, and views count from there. Sequence numbers and log
-//! indexes go on, terms rise ([`Term::in_instance`]). A node that has the state goes on from it at once.
-//! Who has not is *held*: it votes, because a vote rests on blocks and not on
-//! the state, and it takes in no more blocks than a tree may hold; but it
-//! executes nothing until it has fetched the state, from those who have signed it or from the other
-//! voters. Then it commits what it has seen certified meanwhile.
+//! **The beginning.** The genesis block has the hash of state and instance, its view is 0, and views count from there.
+//! Sequence numbers and log indexes go on, terms rise ([`Term::in_instance`]). A node that has the state goes on from
+//! it at once. A node without it is *held*: it votes, because a vote depends on blocks and not on the state, and it
+//! takes in no more blocks than a tree may hold; but it executes nothing until it has fetched the state, from those who
+//! have signed it or from the other voters. Then it commits what it has seen certified meanwhile.
 
 use std::sync::Arc;
 

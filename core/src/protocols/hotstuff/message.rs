@@ -159,7 +159,7 @@ pub struct Fetch {
     pub above: Term,
 }
 
-/// What a replica says of its state.
+/// A checkpoint with one replica's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SignedCheckpoint {
     /// The state.

@@ -1,20 +1,16 @@
 //! The pacemaker: timeouts and view changes.
 //!
-//! By timeout certificates (DiemBFT v4, "Pacemaker"). A replica that waits for something
-//! gives its view up when its timer runs out, says so to all, and does not vote
-//! in it any more; a quorum's timeouts are a certificate that leads everybody
-//! who sees it into the next view. It joins those who give up once one of them
-//! must be honest. A timeout is said again until the view is over.
+//! The pacemaker follows DiemBFT v4. When its timer expires, a replica broadcasts a timeout and stops voting in that
+//! view. It also does so after f+1 timeouts from others. Timeouts from a quorum form a certificate, which starts the
+//! next view. A replica repeats its timeout until the view ends.
 //!
 //! Each timeout carries the highest certificate and the last vote of its sender.
 //! The next leader extends the highest certificate that a quorum has; and where
 //! a leader got a quorum to vote and fell silent, it completes the certificate
 //! that was lost (trap: with one silent leader of four nothing ever commits).
 //!
-//! The timer doubles with each view that is given up, starts anew with each
-//! commit, and is capped: an attacker that makes its own views fail delays the
-//! others by so much and no more (trap: a pacemaker that can be held back). It
-//! runs only while something is wanted. Nobody can reset it but a quorum.
+//! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can cause
+//! (trap 35). The timer runs only while work is pending, and only a quorum can restart it.
 //!
 //! A leader whose disk hangs is replaced like one that has crashed: it proposes
 //! nothing that is not durable.

@@ -1,10 +1,8 @@
 //! How does a replica get blocks that it missed?
 //!
-//! By hash, from anybody. A certified block that is not here is asked for, with
-//! its ancestors down to the last committed one; the answer is known by its
-//! hashes, each parent's by its child, so that nothing in it needs a signature.
-//! Who does not answer in time is not asked again before all others were, and
-//! what nobody has is given up for the next certificate.
+//! A replica requests a missing certified block by hash, with its ancestors down to the last commit. The hashes
+//! authenticate the answer, so it needs no signature. After a timeout the replica asks the next peer. If no peer has
+//! the block, it waits for the next certificate.
 //!
 //! Bounded (trap: blocks fetched without a bound): one chain at a time, of no
 //! more blocks than the tree may hold, one request on its way, and one proposal

@@ -1,10 +1,8 @@
 //! Validation of messages and signatures.
 //!
-//! Everything that a message proves is listed in [`HotStuff::list_claims`], the
-//! certificates inside of others too (trap: certificates that nobody verifies
-//! because they come inside another message). What fits is checked on receipt,
-//! whatever the signatures say. Votes of views that have a certificate are not
-//! verified, for nobody looks at them again: views only rise.
+//! [`HotStuff::list_claims`] lists every signature of a message, including nested certificates (trap 32). The replica
+//! checks the message's structure on receipt. It skips votes for views that already have a certificate, because it
+//! never uses them.
 
 use std::sync::Arc;
 

@@ -1,11 +1,8 @@
 //! Detection and accusation of Byzantine replicas.
 //!
-//! A replica listens to all that it has verified: of the two rounds, of the
-//! stop statements, of the opening and of PBFT, each in the domain of its
-//! instance. Evidence of a lie in this era makes the threat *critical*, ends the
-//! two rounds at a node that holds it, and is decided in PBFT: the lie was told in
-//! the rounds, and PBFT is where the cluster trusts itself to judge it. Until
-//! then nobody is calm.
+//! A replica checks every verified statement for conflicts, in all phases and within the domain of its instance.
+//! Evidence from this era raises the threat level to *critical* and stops the two rounds. PBFT then decides the
+//! conviction. The level stays critical until it does.
 //!
 //! **Evidence of an older era** comes late: from one that slept, or from a liar that
 //! shows its own lie to bring the others back into a threat. It ends no rounds;

@@ -1,7 +1,6 @@
 //! The hybrid's implementation of `Protocol`.
 //!
-//! As every protocol does: what `Hybrid` has under the same names, and no
-//! chance.
+//! Each method delegates to `Hybrid`. The hybrid uses no randomness.
 
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, Replica};
 use crate::crypto::Claim;

@@ -33,7 +33,7 @@ pub(super) const MAX_ERA: u64 = 1 << 19;
 pub struct Settings {
     /// For both phases. `instance` is set by the hybrid.
     pub bft: pbft::Settings,
-    /// When it feels threatened.
+    /// The settings for threat levels.
     pub threat: threat::Settings,
 }
 

@@ -1,13 +1,12 @@
-//! What does the hybrid tell [`Epochs`](crate::replica::epoch::Epochs), and what becomes of an operator's request in it?
+//! The hybrid's interface to [`Epochs`](crate::replica::epoch::Epochs).
 //!
 //! Voters change in the two rounds alone: there an epoch ends at the first change
 //! that is executed (`rounds/change`), also where that is the conclusion of a
 //! history that was stopped; then PBFT does not begin. Evidence that one has lied in
 //! these rounds goes along, and so do convictions; signs of lies are forgotten.
 //!
-//! **Under threat changes wait.** From *medium* up a leader proposes none. In PBFT
-//! none is ordered: a replica keeps what it was asked for aside, and hands it to
-//! the rounds when they are back. What a liar has ordered there is void.
+//! **Changes wait under threat.** A leader at *medium* or above proposes none. During PBFT, replicas hold changes back
+//! until the two rounds resume. A change that a liar orders in PBFT has no effect.
 
 use std::sync::Arc;
 

@@ -1,19 +1,13 @@
 //! Starting an era, and catching up across eras.
 //!
-//! An era is three instances: two rounds, the opening, PBFT. Its number is how
-//! often the cluster has returned to the rounds. From the second on an era begins
-//! with a checkpoint of its rounds that a quorum has signed when PBFT ended
-//! (`leave`). A replica that has the state goes on from it at once. A node that has
-//! not, because it slept or is slow, believes the same proof, or any later
-//! checkpoint of the era's rounds or its PBFT, all of which are of that era and of
-//! no other: it leaves whatever it was in for good, begins the era without a
-//! state, and fetches that. It says nothing of a history before it has it.
+//! An era consists of three instances: the two rounds, the opening and PBFT. Its number counts the returns to the two
+//! rounds. Each later era starts from a checkpoint that a quorum signed when PBFT ended (`leave`). A replica that has
+//! this state continues at once. A lagging replica accepts that checkpoint or any later one of the era. It abandons its
+//! old instance and fetches the state. It acknowledges no history before it has that state.
 //!
-//! **Nothing of an older era is kept**: not in memory, and in the store no longer
-//! than the write with which the new one begins. What was promised there can
-//! harm nobody, for a quorum is out of it, and nothing after its end is executed.
-//! To a message of an older era the answer is the proof of the present one.
-//! Terms of entries have the instance in their upper half, so they rise.
+//! **A replica discards older eras** with the write that starts the new one. This is safe, because a quorum has left
+//! the old era and executes nothing after its end. A replica answers a message of an older era with the proof of the
+//! current one. The upper half of an entry's term holds the instance, so terms keep rising.
 //!
 //! Signs are forgotten with the era: the threat monitor starts anew, so nothing
 //! that was seen before the return ends the new rounds. Convictions stay.

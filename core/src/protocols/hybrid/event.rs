@@ -1,9 +1,7 @@
 //! What happened at a replica of the hybrid, and why?
 //!
-//! What is about its phases; what happens within one is told by the protocol of
-//! that phase. Typed, in the past tense, with the values that decided. Events are
-//! found by comparing what is with what was told last, once a step: nothing else
-//! depends on them.
+//! These events describe phase changes. The protocol of each phase reports its own events. After each step the replica
+//! compares its state with the last report. No decision depends on events.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +16,7 @@ use crate::types::{LogIndex, NodeId, Now, Sequence, Term};
 /// Something that a replica did or noticed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// It feels more threatened, or less.
+    /// Its threat level changed.
     ThreatChanged {
         /// The level before.
         from: Level,
@@ -27,14 +25,14 @@ pub enum Event {
         /// On whose channel the most signs came, where it is one peer's doing.
         worst: Option<NodeId>,
     },
-    /// It has said that it feels threatened.
+    /// It raised an alarm.
     Alarmed {
         /// How many have said so, itself included.
         count: u32,
         /// How many end the two rounds.
         needed: u32,
     },
-    /// Another replica has said that it feels threatened.
+    /// Another replica raised an alarm.
     AlarmHeard {
         /// Which.
         from: NodeId,
@@ -43,7 +41,7 @@ pub enum Event {
         /// How many end the two rounds.
         needed: u32,
     },
-    /// It acknowledges nothing more in the two rounds, for good.
+    /// It has permanently stopped acknowledging in this instance of the two rounds.
     Stopped {
         /// Why.
         reason: StopReason,
@@ -98,7 +96,7 @@ pub enum Event {
 /// What a change of voters waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Until {
-    /// It leads, and feels threatened: until its level is below *medium*, or another one leads.
+    /// The change waits until the leader's threat level is below *medium*, or the leader changes.
     Calm,
     /// PBFT orders requests: until the two rounds are back.
     Rounds,
@@ -107,7 +105,7 @@ pub enum Until {
 /// Why a replica stops the two rounds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StopReason {
-    /// f+1 feel threatened, one of them honest.
+    /// f+1 replicas raised an alarm, so at least one honest replica did.
     Alarms(Vec<NodeId>),
     /// f+1 have stopped, one of them honest.
     OthersStopped(Vec<NodeId>),
@@ -117,7 +115,7 @@ pub enum StopReason {
 
 /// What was told last.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Told {
+pub(super) struct LastReport {
     era: u64,
     phase: Phase,
     pub(super) level: Level,
@@ -134,10 +132,10 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn note_from_here(&mut self) {
         let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.heard_stops());
         let has_ended = self.rounds.ended().is_some();
-        self.told = Told { era: self.era, phase, alarms, stops, has_ended, ..Told::default() };
+        self.told = LastReport { era: self.era, phase, alarms, stops, has_ended, ..LastReport::default() };
     }
 
-    /// Who has said that it feels threatened.
+    /// The replicas that raised an alarm.
     pub(super) fn alarmed(&self) -> Vec<NodeId> {
         let said = self.quorum.voters().iter().zip(&self.alarms);
         said.filter(|(_, said)| said.is_some()).map(|(voter, _)| *voter).collect()
@@ -155,7 +153,8 @@ impl<R: Rules> Hybrid<R> {
             let (era, last) = (self.era, self.log().last_index());
             out.note(|| Event::Returned { era, last }.into());
             let signs = core::mem::take(&mut self.told.signs);
-            self.told = Told { era, level: self.told.level, signs, waits: self.told.waits, ..Told::default() };
+            self.told =
+                LastReport { era, level: self.told.level, signs, waits: self.told.waits, ..LastReport::default() };
         }
         let (alarms, stops, phase) = (self.alarmed(), self.heard_stops(), self.phase());
         let count = |list: &[NodeId]| u32::try_from(list.len()).unwrap_or(u32::MAX);

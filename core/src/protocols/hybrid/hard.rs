@@ -1,8 +1,7 @@
 //! Durable state.
 //!
-//! What the protocols of its phases must not forget, and how far it is. A write
-//! of a later era leaves nothing of the one before: what that has come to is in
-//! the snapshot that the write carries, or is fetched.
+//! A replica stores its current phase and the hard state of each inner protocol. A write of a later era discards the
+//! earlier one. Its final state is in the write's snapshot, or the replica fetches it.
 
 use std::sync::Arc;
 

@@ -1,13 +1,10 @@
 //! The start history of the next protocol.
 //!
-//! A replica that stops an instance says what it holds ([`Stop`]): its stable
-//! checkpoint and its highest prepare certificate. From a quorum of such
-//! statements everybody computes the same history by one pure function,
-//! [`begin`]: the highest certificate, by term and then by place. What is
-//! committed was named by a quorum before any of its members stopped, so an
-//! honest one among any other quorum shows that certificate or a higher one,
-//! which continues it. The tail that no certificate covers is dropped; clients
-//! ask for it again.
+//! A replica that stops an instance reports its state ([`Stop`]): its stable checkpoint and its highest prepare
+//! certificate. From a quorum of such statements every replica computes the same history by one pure function,
+//! [`begin`]: the highest certificate, by term and then by sequence number. A quorum named each committed batch before
+//! any of its members stopped, so an honest one among any other quorum shows that certificate or a higher one, which
+//! continues it. The tail that no certificate covers is dropped; clients ask for it again.
 //!
 //! Different quorums may lead to different histories, all of which hold what is
 //! committed: which quorum counts is for the new protocol to decide first.
@@ -96,8 +93,8 @@ pub fn is_enough(stops: &[Arc<Stop>], quorum: &Byzantine, root: Option<&Stable>)
         && stops.iter().all(|stop| stop.is_well_formed(quorum, root))
 }
 
-/// The beginning that follows from a quorum's stop statements. The same for everybody, in whatever order they stand:
-/// two certificates of one rank are of one history.
+/// Computes the start history from a quorum of stop statements. Their order does not matter, because two certificates
+/// of equal rank certify the same history.
 #[must_use]
 pub fn begin(stops: &[Arc<Stop>]) -> Beginning {
     let place = |stable: &&Arc<Stable>| stable.proof.checkpoint.sequence;

@@ -1,19 +1,13 @@
 //! The return from PBFT to the two rounds.
 //!
-//! **Who asks.** A replica whose threat level was below *high* for the dwell time,
-//! by its own clock, says so under its signature. With such words of a *quorum* a
-//! replica asks for the end like a client, under its own key: the words are the
-//! request. A quorum and not f+1: then more honest replicas are calm than could
-//! be alarmed without ending the rounds again at once, so f liars and one replica
-//! that nobody has troubled do not bring the others back into a threat. f liars
-//! alone can neither end PBFT nor keep it, unless they openly give cause for
-//! threat; then it is meant to go on, and any of them that is convicted counts no
-//! more. A word says what was felt when it was said. It may be old when the
-//! others follow, and then the rounds are short; the dwell time doubles.
+//! **The request.** A replica signs a statement once its threat level has stayed below *high* for the dwell time. A
+//! replica with a quorum of statements submits them as a request under its own key. f+1 would be too few: f liars and
+//! one undisturbed replica could force the others back while they are under attack. f liars alone cannot end PBFT. They
+//! can prolong it only by attacking, and a convicted one no longer counts. A statement may be outdated when it is used.
+//! Then the next rounds are short, and the dwell time doubles.
 //!
-//! **Where.** k is the place of the first such request in PBFT's order: alike at all
-//! honest replicas, whatever they feel by then. Nothing is executed after it. What
-//! is ordered there is void, and what waits goes along to the rounds.
+//! **The position.** PBFT ends at k, the sequence number of the first such request. All honest replicas agree on k and
+//! execute nothing after it. Pending requests move to the two rounds.
 //!
 //! **With what.** At k each replica makes its state, whatever the checkpoint interval,
 //! and signs it as a checkpoint of the *next two rounds*, the chain hash made of

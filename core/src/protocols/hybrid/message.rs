@@ -1,9 +1,7 @@
 //! What do the hybrid's replicas say to each other?
 //!
-//! What the protocols of its phases say, and what makes them change. Each
-//! statement is signed in the domain of the instance that it is about. What is
-//! said after a return names its era; the first era goes without, for most
-//! clusters never leave it.
+//! The messages of each phase, and those that change the phase. Each statement is signed in the domain of its instance.
+//! Messages name their era, except in the first era, which most clusters never leave.
 
 use std::sync::Arc;
 
@@ -51,7 +49,7 @@ pub enum Phase {
     Bft,
 }
 
-/// What a replica says.
+/// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Of the two rounds.

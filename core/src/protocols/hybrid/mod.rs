@@ -115,7 +115,7 @@ pub struct Hybrid<R: Rules = AllOn> {
     asked_at: Mono,
     helped: Pace,
     expiry: Option<Wall>,
-    told: event::Told,
+    told: event::LastReport,
 }
 
 impl<R: Rules> Hybrid<R> {
@@ -172,7 +172,7 @@ impl<R: Rules> Hybrid<R> {
             asked_at: now.mono,
             helped: Pace::default(),
             expiry: None,
-            told: event::Told::default(),
+            told: event::LastReport::default(),
             config: Arc::new(config.clone()),
             quorum,
         };
@@ -305,7 +305,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// How threatened it feels.
+    /// Its threat level.
     #[must_use]
     pub fn threat(&self, now: Now) -> threat::Level {
         self.monitor.level(now.mono)

@@ -1,7 +1,6 @@
 //! Dispatch of incoming messages.
 //!
-//! It is told apart by its era, and handed to the protocol of its phase or to
-//! what makes the phases change.
+//! This module routes each message by its era and phase.
 
 use std::cmp::Ordering;
 

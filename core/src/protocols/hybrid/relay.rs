@@ -1,8 +1,7 @@
 //! Translation between the inner protocols and the executor.
 //!
-//! Each has its own tickets, messages and hard state. What it asks for goes out
-//! under the hybrid's tickets; what is durable is told to each under its own.
-//! Only the one whose phase it is has entries applied and clients answered.
+//! Each inner protocol has its own tickets, messages and hard state. This module maps its tickets to the hybrid's and
+//! back. Only the protocol of the current phase applies entries and answers clients.
 
 use std::collections::VecDeque;
 

@@ -22,12 +22,12 @@ use crate::types::{NodeId, Term};
 pub struct Replica {
     /// How far it is.
     pub phase: Phase,
-    /// How threatened it feels.
+    /// Its threat level.
     pub threat: Level,
     /// Signs of lies that came on the channel of each peer and are not forgotten yet.
     #[serde(default)]
     pub signs: Vec<(NodeId, u64)>,
-    /// Who has said that it feels threatened, as far as it knows.
+    /// The replicas whose alarms it has received.
     pub alarms: Vec<NodeId>,
     /// Whose stop statements are here.
     pub stops: Vec<NodeId>,

@@ -1,16 +1,12 @@
 //! The switch to PBFT.
 //!
-//! A replica whose threat level is *high* says so; f+1 of such alarms, or f+1
-//! that have stopped, one of them honest, stop a node that sees them. With a quorum
-//! of stop statements a replica asks for a decision: an instance of PBFT of its
-//! own, whose replicas prepare nothing but a quorum's stop statements at its
-//! first place, decides which of them count. From these everybody computes the
-//! history that goes on ([`history::begin`](super::history::begin)), fetches
-//! what it lacks of it by hash, executes it, and begins PBFT behind it. Requests
-//! that wait are taken along.
+//! A replica at threat level *high* raises an alarm. A replica stops when it sees f+1 alarms or f+1 stop statements. It
+//! then proposes a quorum of stop statements to the *opening*, a PBFT instance that decides only which quorum counts.
+//! Every replica computes the start history from that quorum ([`history::begin`](super::history::begin)), fetches
+//! missing links, executes them, and starts PBFT. Pending requests move to PBFT.
 //!
-//! A node that comes late is helped by anybody: alarms, statements, the decision and
-//! states prove themselves. Read `leave` for the way back.
+//! Any peer can help a late replica, because alarms, statements, decisions and states carry their own proofs. Read
+//! `leave` for the way back.
 
 use std::sync::Arc;
 
@@ -109,8 +105,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// f+1 feel threatened, or have stopped, or the rest is decided already, or a node has lied in these rounds: one
-    /// piece of evidence is enough, and a node that gets it joins.
+    /// Whether it has f+1 alarms, f+1 stop statements, the opening's decision, or evidence of a lie in these rounds.
     fn should_stop(&self) -> bool {
         let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() } else { 1 };
         let count = |set: usize| u32::try_from(set).unwrap_or(u32::MAX) >= needed;
@@ -120,7 +115,7 @@ impl<R: Rules> Hybrid<R> {
             || self.has_cause()
     }
 
-    /// Stops for good. What it says it holds is durable before it is said.
+    /// Stops permanently. The stop statement is durable before it is sent.
     fn stop(&mut self, now: Now, out: &mut Effects) {
         self.say_alarms(out);
         let mut inner = out.alike();

@@ -1,11 +1,8 @@
 //! Threat levels.
 //!
-//! Signs of lies are counted for each authenticated peer: what comes on its
-//! channel and does not hold. Nobody can raise another one's count. A count
-//! leaks: one sign is forgotten after each so long, so that a bad link here and
-//! there adds up to nothing, and no count is remembered beyond the window. The
-//! level is that of the worst peer. A conviction is *critical* at once; terms in
-//! a row in which nothing happens are *high*, whatever their cause.
+//! A replica counts invalid messages for each authenticated peer, so no peer can raise another's count. Counts decay
+//! over the window, so occasional corruption does not add up. The worst peer determines the level. A conviction makes
+//! it *critical*. Consecutive terms without progress make it *high*.
 //!
 //! The way back is for the calm: a replica is calm once its level was below
 //! *high* for the dwell time, counted from when the level falls by the clock and
@@ -13,8 +10,7 @@
 //! a liar that waits for the return gets fewer and fewer of them, up to a cap, so
 //! that the way back is never closed.
 //!
-//! Signs and timing convict nobody: they say when to be careful, and are never
-//! evidence. Integers alone, on the replica's own monotonic clock.
+//! These signs are never evidence. The monitor uses only integers and the replica's monotonic clock.
 
 use serde::{Deserialize, Serialize};
 

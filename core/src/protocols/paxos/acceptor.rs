@@ -1,6 +1,6 @@
 //! What does an acceptor promise, and what does it accept?
 //!
-//! Phases 1b and 2b (§2.2). A node answers even if it is no voter in its own view: the proposer knows the members of
+//! Phases 1b and 2b (§2.2). A node answers even if it is not a voter in its own view: the proposer knows the members of
 //! each instance, and counts only those.
 
 use super::{Ballot, Body, Effects, Event, Paxos, Vote};

@@ -16,7 +16,7 @@ pub enum Event {
     Promised(Ballot, u64),
     /// The acceptor rejected the first ballot because it has promised the second.
     Rejected(Ballot, Ballot),
-    /// The acceptor rejected this ballot because its proposer is no voter any more.
+    /// The acceptor rejected this ballot because its proposer is no longer a voter.
     RejectedNonVoter(Ballot),
     /// These acceptors, a quorum, promised the ballot.
     BecameLeader(Ballot, Vec<NodeId>),
@@ -79,7 +79,7 @@ pub enum StepDown {
     NoQuorum,
     /// Its disk is an election timeout behind.
     DiskHangs,
-    /// It is no voter any more.
+    /// It is no longer a voter.
     Removed,
 }
 

@@ -57,7 +57,7 @@ pub enum Body {
     Accept(Arc<Entry>),
     /// Phase 2b, for one instance.
     Accepted(LogIndex),
-    /// The acceptor has promised a higher ballot, or knows that the proposer is no voter.
+    /// The acceptor has promised a higher ballot, or knows that the proposer is not a voter.
     Rejected,
     /// The leader's chosen prefix has grown.
     Chosen,

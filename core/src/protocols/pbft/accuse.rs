@@ -1,9 +1,8 @@
 //! Detection and accusation of Byzantine replicas.
 //!
-//! It listens to what it has verified, and what convicts a node is passed on and
-//! ordered like a request ([`evidence`](crate::replica::evidence)). A replica that is convicted keeps
-//! its vote and its turns: who is in the instance does not change within it, and
-//! a primary that does nothing is left as every other one is.
+//! A replica checks verified messages for [`evidence`](crate::replica::evidence). It forwards what it finds, and the
+//! cluster orders it like a request. A convicted replica keeps its vote and its turns, because an instance has fixed
+//! members.
 
 use super::{Assigned, Config, Effects, Message, NewView, Pbft, Subject, ViewChange};
 use crate::quorum::Byzantine;

@@ -1,14 +1,12 @@
 //! How does a replica get what it has missed?
 //!
-//! A waiting replica reports its progress ([`StatusReport`]), now and
-//! then; its peers answer with exactly what is missing there: the new view, view
-//! changes, pre-prepares, their own prepares and commits, committed batches with
-//! proof, the proof of a checkpoint, and where that is all that is left, the
-//! state. PBFT's own library does the same (Castro's thesis §5.2). All that
-//! counts in an answer proves itself, so anybody may give it.
+//! A waiting replica reports its progress ([`StatusReport`]), now and then; its peers answer with exactly what is
+//! missing there: the new view, view changes, pre-prepares, their own prepares and commits, committed batches with
+//! proof, the proof of a checkpoint, and where that is all that is left, the state. PBFT's own library does the same
+//! (Castro's thesis §5.2). Answers carry their own proofs, so any peer may send them.
 //!
-//! Bounded: each peer is answered once in half a retransmission interval, with
-//! so many messages; who waits for nothing asks seldom.
+//! A replica answers each peer at most twice in a retransmission interval, with a bounded number of messages. An idle
+//! replica reports rarely.
 
 use std::sync::Arc;
 
@@ -40,7 +38,7 @@ impl<R: Rules> Pbft<R> {
         self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
     }
 
-    /// Says where it stands, and asks for the rest of what it waits for.
+    /// Reports its progress and requests missing data.
     pub(super) fn ask_around(&mut self, out: &mut Effects) {
         if self.waits() {
             out.note(|| Event::AskedForMissing { executed: self.executed }.into());

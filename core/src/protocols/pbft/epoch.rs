@@ -1,10 +1,8 @@
 //! How does PBFT serve as one epoch of a cluster whose voters change?
 //!
-//! It ends at the batch with the first change of members that is valid; what
-//! else is in that batch is executed, and nothing behind it. It begins behind a
-//! root, which is its stable checkpoint: with the state, or without, and then it
-//! is like any replica that knows a proof and has fetched nothing yet. Read
-//! [`epoch`](crate::replica::epoch) for what is between two of them.
+//! An instance ends with the batch that holds the first valid membership change, and executes that whole batch. The
+//! next instance uses the final state, its *root*, as its stable checkpoint. A replica without that state fetches it.
+//! [`epoch`](crate::replica::epoch) connects the instances.
 
 use std::sync::Arc;
 

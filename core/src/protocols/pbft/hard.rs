@@ -1,10 +1,8 @@
 //! Durable state.
 //!
-//! Its view, its stable checkpoint, and of each sequence number after that what
-//! it has accepted, what is prepared and what is executed (PBFT §4.2–§4.4 keep
-//! the same in the message log). Each is durable before anybody hears of it, so
-//! that a restarted replica never contradicts itself. A write carries what has
-//! changed; values are shared, and each is written once.
+//! A replica stores its view, its stable checkpoint, and the accepted, prepared and executed values after it (the
+//! message log of PBFT §4.2–§4.4). It stores each before it sends a message that depends on it, so it never contradicts
+//! itself after a restart. A write carries only the changes, and each value is written once.
 
 use std::sync::Arc;
 

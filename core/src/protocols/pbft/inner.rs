@@ -1,10 +1,8 @@
 //! The interface for a protocol that embeds PBFT.
 //!
-//! How one instance begins behind a log that another one has made, what it has
-//! decided with which proof, and how it ends: the instance that runs inside says
-//! which values end it. Nothing is executed after the first of them; what is
-//! ordered there is void, and what waits is handed to its next user. The
-//! state at that place is made whatever the checkpoint interval.
+//! The outer protocol can start an instance after an existing log, read its decisions with their proofs, and name the
+//! values that end it. The instance executes nothing after the first such value. It snapshots its state there and hands
+//! over its pending requests.
 
 use std::sync::Arc;
 

@@ -115,7 +115,7 @@ pub struct Relayed {
     pub anew: bool,
 }
 
-/// What a replica says.
+/// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests of clients for the primary (§4.1).

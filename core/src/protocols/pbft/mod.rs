@@ -61,7 +61,7 @@ pub use inner::Ending;
 pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 pub use status::{Phase, Replica, SlotStatus};
 
-pub use crate::replica::signed::pbft::{Assigned, Follows, NewView, Prepared, Subject, Value, ViewChange, follows};
+pub use crate::replica::signed::pbft::{Assigned, NewView, NewViewPlan, Prepared, Subject, Value, ViewChange, follows};
 
 use crate::crypto::Claim;
 use crate::log::Log;

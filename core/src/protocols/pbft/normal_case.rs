@@ -1,22 +1,18 @@
 //! Normal-case operation: pre-prepare, prepare and commit.
 //!
-//! PBFT §4.2. The primary gives a batch a sequence number (pre-prepare); backups
-//! accept it and say so to all (prepare). Who has the pre-prepare and prepares of
-//! a quorum, the primary's pre-prepare counted as its prepare, holds the batch
-//! for *prepared*: no other one can be prepared there in this view. It says so
-//! (commit). With commits of a quorum the batch is *committed*: every later view
-//! will find it. Batches are executed in order.
+//! PBFT §4.2. The primary gives a batch a sequence number (pre-prepare); backups accept it and say so to all (prepare).
+//! A batch is *prepared* at a replica that has a quorum of prepares, counting the pre-prepare as the primary's. No
+//! other batch can then be prepared at that number in this view. The replica broadcasts a commit. With commits of a
+//! quorum the batch is *committed*: every later view will find it. Batches are executed in order.
 //!
 //! Where the paper leaves a choice: pre-prepares are accepted in the order of
 //! their numbers, because each log time is judged by the one before it; a
 //! replica whose batch is committed still says its part in a later view, for
 //! those who lack it.
 //!
-//! Messages overtake each other. What speaks of a later view, or of numbers that
-//! the next checkpoint opens, is kept until its time has come, one word a voter
-//! and number: an honest primary may know of a checkpoint first, and must not
-//! lose its view for that (trap 27). The replica asks around meanwhile for the
-//! proof that it lacks.
+//! Messages can overtake each other. A replica buffers those for a later view or the next window, one for each voter
+//! and number. An honest primary may see a checkpoint first and must not lose its view for that (trap 27). Meanwhile
+//! the replica requests the missing proof.
 
 use std::sync::Arc;
 

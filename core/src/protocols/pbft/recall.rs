@@ -1,9 +1,8 @@
 //! Recovery after a restart.
 //!
-//! With what its store holds: all that it has promised is there. Its own votes
-//! are signed anew, for one statement has one signature; other replicas' votes
-//! come again when it asks. Entries that follow its snapshot are applied again,
-//! and the state of a checkpoint among them is hashed again.
+//! The store holds every promise of the replica. It signs its own votes again, which gives the same signatures, and
+//! asks its peers for theirs. Entries that follow its snapshot are applied again, and the state of a checkpoint among
+//! them is hashed again.
 
 use std::sync::Arc;
 

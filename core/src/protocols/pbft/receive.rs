@@ -1,8 +1,7 @@
 //! Dispatch of incoming messages.
 //!
-//! Requests of clients (PBFT §4.1) and messages of peers, each handed to its
-//! part. What can be of no use any more is told apart first, so that nobody
-//! verifies it.
+//! This module routes client requests (PBFT §4.1) and peer messages. It filters out obsolete ones first, which saves
+//! verifying them.
 
 use std::sync::Arc;
 

@@ -16,11 +16,11 @@ use crate::types::{Sequence, Term};
 
 /// Votes of one kind for one sequence number, by the voters' places.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Votes(Vec<Option<Said>>);
+pub(super) struct Votes(Vec<Option<SlotVote>>);
 
 /// What one voter says.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Said {
+pub(super) struct SlotVote {
     pub(super) view: Term,
     pub(super) hash: Hash256,
     pub(super) signature: Signature,
@@ -36,12 +36,12 @@ impl Votes {
         if known.is_some_and(|known| known.view >= subject.view) {
             return false;
         }
-        *known = Some(Said { view: subject.view, hash: subject.hash, signature });
+        *known = Some(SlotVote { view: subject.view, hash: subject.hash, signature });
         true
     }
 
     /// The places of those who say something in this view, with what they say.
-    pub(super) fn in_view(&self, view: Term) -> impl Iterator<Item = (usize, &Said)> {
+    pub(super) fn in_view(&self, view: Term) -> impl Iterator<Item = (usize, &SlotVote)> {
         let said = self.0.iter().enumerate().filter_map(|(place, said)| Some((place, said.as_ref()?)));
         said.filter(move |(_, said)| said.view == view)
     }
@@ -52,7 +52,7 @@ impl Votes {
     }
 
     /// What this voter has said.
-    pub(super) fn of(&self, place: usize) -> Option<&Said> {
+    pub(super) fn of(&self, place: usize) -> Option<&SlotVote> {
         self.0.get(place)?.as_ref()
     }
 }

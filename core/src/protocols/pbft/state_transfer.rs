@@ -1,9 +1,8 @@
 //! State transfer.
 //!
-//! The batches that it lacks are gone everywhere; a checkpoint is not (PBFT
-//! §5.3.2). It fetches the snapshot that a quorum has proven, in chunks, from one
-//! peer after the other, and puts it in the place of log and state once it is
-//! durable. Read [`transfer`](crate::replica::transfer) for the chunks.
+//! A replica needs a snapshot when its peers have discarded the batches that it lacks (PBFT §5.3.2). It fetches the
+//! snapshot of a stable checkpoint, stores it, and replaces its log and state. [`transfer`](crate::replica::transfer)
+//! handles the chunks.
 
 use std::sync::Arc;
 

@@ -21,7 +21,7 @@ pub enum Phase {
     Normal,
     /// It has left one view, and the next has not begun.
     ViewChange,
-    /// It fetches a state, or puts it in the place of its own.
+    /// It fetches or installs a snapshot.
     StateTransfer,
 }
 

@@ -1,11 +1,9 @@
 //! Timers.
 //!
-//! PBFT §4.5.2. The timer runs for the oldest request that waits. It doubles with
-//! each view change that follows another without that request being executed,
-//! up to a cap, so that in the end a view lasts long enough. Only the execution
-//! of *that* request moves it: a primary that executes the requests of its
-//! friends alone is left all the same (trap 31). While views change the timer
-//! runs once a quorum has asked for the view, so that nobody is far ahead.
+//! PBFT §4.5.2. The timer runs for the oldest request that waits. It doubles with each view change that follows another
+//! without that request being executed, up to a cap, so that in the end a view lasts long enough. Only the execution of
+//! *that* request resets it, so a primary that starves one client is replaced (trap 31). While views change the timer
+//! runs once a quorum has asked for the view, so that no replica runs far ahead.
 //!
 //! A primary whose disk hangs is left like one that has crashed: its pre-prepares
 //! wait for it, and so do its clients' requests at the backups.

@@ -1,11 +1,8 @@
 //! View changes.
 //!
-//! PBFT §4.4 with signatures. A node that leaves a view says what was prepared; the
-//! next primary collects a quorum of such words and orders again what follows
-//! from them. What follows is computed by one pure function, [`follows`], by the
-//! primary and by everybody who checks it: a value that may be committed
-//! anywhere is prepared at a quorum, so at an honest replica among any quorum,
-//! and so it is ordered again.
+//! PBFT §4.4 with signatures. A replica that leaves a view reports its prepared values. The next primary collects a
+//! quorum of these reports and proposes the values again. Primary and backups compute the proposals with the same pure
+//! function, [`follows`]. A committed value is prepared at a quorum, so an honest replica in any quorum reports it.
 //!
 //! Where the paper leaves a choice: view changes carry hashes, bodies are asked
 //! for where they are missing; a proof counts where all of its message does, so
@@ -16,7 +13,7 @@ use std::sync::Arc;
 
 use super::event::{Event, NewViewRefusal, ViewChangeReason};
 use super::message::Message;
-use super::{Assigned, Effects, Follows, NewView, Pbft, Prepared, Subject, ViewChange, follows};
+use super::{Assigned, Effects, NewView, NewViewPlan, Pbft, Prepared, Subject, ViewChange, follows};
 use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
@@ -159,7 +156,7 @@ impl<R: Rules> Pbft<R> {
         let needed = self.quorum.needed() as usize;
         let mut view_changes: Vec<Arc<ViewChange>> = own.into_iter().chain(others).take(needed).collect();
         crate::few::sort(&mut view_changes, |a, b| a.replica < b.replica);
-        let Follows { values, stable } = self.follows(&view_changes);
+        let NewViewPlan { values, stable } = self.follows(&view_changes);
         let view = self.view;
         let assign = |(sequence, hash, _): &(Sequence, Hash256, Option<Arc<Prepared>>)| {
             let subject = Subject { view, sequence: *sequence, hash: *hash };
@@ -179,11 +176,11 @@ impl<R: Rules> Pbft<R> {
             Event::NewViewMade { view, by, after, through }.into()
         });
         let new_view = Arc::new(new_view);
-        self.enter_view(now, &new_view, &Follows { values, stable }, out);
+        self.enter_view(now, &new_view, &NewViewPlan { values, stable }, out);
         self.broadcast(&Message::NewView(new_view), self.kernel.persist.promise(), out);
     }
 
-    fn follows(&self, view_changes: &[Arc<ViewChange>]) -> Follows {
+    fn follows(&self, view_changes: &[Arc<ViewChange>]) -> NewViewPlan {
         follows(view_changes, self.null.hash(), self.on(Rule::PbftNullRequests))
     }
 
@@ -228,7 +225,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Takes part in a view from here on, beginning with what it orders again.
-    fn enter_view(&mut self, now: Now, new_view: &Arc<NewView>, follows: &Follows, out: &mut Effects) {
+    fn enter_view(&mut self, now: Now, new_view: &Arc<NewView>, follows: &NewViewPlan, out: &mut Effects) {
         let Some(primary) = self.quorum.in_turn(new_view.view) else { return };
         (self.view, self.changing) = (new_view.view, false);
         self.new_view = Some(Arc::clone(new_view));

@@ -33,8 +33,8 @@ pub struct Config<R = AllOn> {
     pub max_bytes_in_flight: u32,
     /// At most this many bytes of payload uncommitted; further proposals are refused as overloaded.
     pub max_uncommitted_bytes: u32,
-    /// A proposal with a longer payload is refused for good. Not above `max_uncommitted_bytes`, so that whatever
-    /// passes here is taken once nothing else waits.
+    /// The leader refuses a longer payload. Must not exceed `max_uncommitted_bytes`, so that an idle leader accepts
+    /// every valid proposal.
     pub max_entry_bytes: u32,
     /// Which guards hold.
     pub rules: R,
@@ -206,7 +206,7 @@ pub enum ConfigError {
     #[error("voters must be sorted and named once each")]
     VotersUnsorted,
     /// The list is not sorted, or names a node twice.
-    #[error("zones must be sorted by node, and each node stands in one")]
+    #[error("zones must be sorted by node, and each node may be in only one")]
     ZonesUnsorted,
     /// The range is empty or starts at zero.
     #[error("election_timeout must be a range above zero, shortest first, and is {} to {}", ms(*low), ms(*high))]

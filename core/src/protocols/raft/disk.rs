@@ -1,4 +1,4 @@
-//! What becomes of a leader whose disk hangs?
+//! Detection of a leader whose disk hangs.
 //!
 //! Heartbeats need no disk, and commits need that of no single node: a leader
 //! sends before it writes (thesis §10.2.1). But a node applies and answers only
@@ -12,14 +12,12 @@
 //! * who has waited for its disk for the shortest election timeout does not
 //!   campaign, and grants no pre-vote: its vote would never leave.
 //!
-//! What follows from comparing with the others' commits:
-//! * a lone voter, one of two, and any other node that is needed for each quorum lead on:
-//!   nobody could commit without them;
-//! * where all disks are slow, all commits are, and nobody hands over for that;
-//! * a disk that hangs while nothing is written is not found out, and harms nobody.
+//! The leader compares its disk with the cluster's commits. Therefore:
+//! - A leader that every quorum needs keeps leading.
+//! - If all disks are slow, the leader stays.
+//! - A hanging disk goes unnoticed until there is a write.
 //!
-//! Time that a clock skips, as a timer is made to run out by hand, is no time in
-//! which a disk hung.
+//! Time that a manual timeout skips does not count as waiting for the disk.
 //!
 //! Reads by lease end with the transfer or the role, as always; followers keep the
 //! silence that they owe (`lease`).

@@ -1,13 +1,9 @@
 //! When may a leader answer before a quorum has the command?
 //!
-//! The fast path, for commands whose client says that they may be lost
-//! ([`Class::Relaxed`]): the leader answers with index and term as soon as its
-//! own copy is durable, without a result, and a second time once the command is
-//! applied. One promise stands behind the early answer: the leader does not
-//! forget the command by itself, in a crash. Nothing is promised against another
-//! leader, which may never have heard of it. Neither commit nor application
-//! knows the difference, so a lost early answer breaks no property of Raft; the
-//! client was told that it is not yet safe.
+//! For a [`Class::Relaxed`] command, the leader answers with index and term as soon as its own copy is durable. It
+//! answers again with the result after it applies the command. The early answer guarantees only that the command
+//! survives the leader's restart. Another leader may overwrite it. Commit and apply work as usual, so such a loss
+//! breaks no property of Raft.
 //!
 //! A batch without relaxed commands pays nothing for them. Read `replication` first.
 

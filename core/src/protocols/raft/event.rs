@@ -390,7 +390,7 @@ pub enum Event {
     },
     /// A leader answered a relaxed command before a quorum has it: its own copy is durable.
     AnsweredEarly {
-        /// Where the command stands.
+        /// The command's index.
         index: LogIndex,
         /// The leader's term.
         term: Term,
@@ -426,11 +426,11 @@ pub enum Event {
         /// The members from there on.
         members: Box<Membership>,
     },
-    /// What became of a change of members that this node had accepted as the leader.
+    /// The outcome of a change of members that this node had accepted as the leader.
     ChangeOver {
         /// Its former position.
         index: LogIndex,
-        /// What became of it.
+        /// The outcome.
         fate: ChangeFate,
     },
     /// A leader is known after this node began to hand leadership over.

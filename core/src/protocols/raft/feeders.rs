@@ -1,11 +1,9 @@
 //! Replication through a nearby follower.
 //!
-//! Nodes may stand in zones. A learner, an observer or an edge in another zone than
-//! its leader gets entries from a voter of its own zone, its *feeder*, so that each
-//! entry crosses the border once. The leader goes on to know who has what: it
-//! decides what is sent next, tells the feeder by an order without entries, and the
-//! answer comes to the leader itself. So matches, conflicts, windows and promotion
-//! (`raft.promote-caught-up`) are the same with any feeder.
+//! A learner, observer or edge outside the leader's zone gets entries from a voter in its own zone, its *feeder*. Each
+//! entry then crosses between the zones once. The leader still tracks progress: it tells the feeder which entries to
+//! send, and it receives the replies. Conflicts, windows and promotion (`raft.promote-caught-up`) therefore work as
+//! without a feeder.
 //!
 //! * A feeder sends committed entries only, and of its own log: it must hold the
 //!   last one of the order, index and term, so that its log equals the leader's up

@@ -7,9 +7,8 @@
 //! that is committed the leader appends the one that follows it, and a node that
 //! leads then does, so that no cluster stays joint for ever.
 //!
-//! A leader that is no voter any more goes on until its removal is committed,
-//! without counting itself (thesis §4.2.2). Nodes that leave are fed until then,
-//! so that they learn of it.
+//! A removed leader keeps leading until its removal is committed, without counting itself (thesis §4.2.2). Removed
+//! nodes receive entries until then, so that they learn of it.
 
 use std::sync::Arc;
 
@@ -51,7 +50,7 @@ impl Members {
         before.last().map_or(&self.history[0].1, |(_, members)| members)
     }
 
-    /// The newest configuration, and the index where it stands.
+    /// The newest configuration and its index.
     pub(super) fn current(&self) -> &(LogIndex, Membership) {
         // There is always one: nothing removes the first.
         &self.history[self.history.len() - 1]

@@ -193,7 +193,7 @@ pub struct InstallSnapshotReply {
 /// How far a snapshot has arrived.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum InstallOutcome {
-    /// So many bytes from its start: the transfer goes on there.
+    /// The follower has this many bytes. The transfer continues from there.
     Received {
         /// In bytes.
         offset: u64,

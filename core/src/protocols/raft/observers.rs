@@ -19,7 +19,7 @@
 //! An observer that leaves is sent the entry that removes it when that is
 //! committed, once: who misses it forgets its silent leader, and serves stale reads.
 //!
-//! Who stands far from the leader may be fed by a voter near it: see `feeders`.
+//! A nearby voter can replicate to a distant observer: see `feeders`.
 
 use super::progress::{Mode, Progress, position_of};
 use super::role::{Leader, Role};
@@ -64,7 +64,7 @@ impl Leader {
         self.observers.first
     }
 
-    /// Where a follower or an observer stands.
+    /// The position of a follower or observer in the progress list.
     pub(super) fn position_of(&self, node: NodeId) -> Option<usize> {
         let (followers, observers) = self.progress.split_at_checked(self.followers())?;
         let observer = || Some(followers.len() + position_of(observers, node)?);

@@ -21,7 +21,7 @@ pub enum Profile {
     Lan,
     /// Links of 50 to 150 ms, one way.
     Wan,
-    /// Much data over fast links: larger batches and windows, and timeouts that bear with slow writes.
+    /// Much data over fast links: larger batches and windows, and timeouts that allow for slow writes.
     Throughput,
 }
 

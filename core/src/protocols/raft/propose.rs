@@ -1,9 +1,7 @@
 //! How does a client's command get into the leader's log?
 //!
-//! The leader takes what the bounds on what is uncommitted leave room for, and
-//! appends it to its own log (Raft paper §5.3); a follower refuses and says who
-//! leads. What is refused here has not happened and will not. Read `replication`
-//! next: how what was appended becomes everybody's.
+//! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower refuses them and
+//! names the leader. A refused command never executes. Read `replication` next.
 
 use std::sync::Arc;
 

@@ -55,7 +55,7 @@ crate::rules::rules! {
     26 StaleSnapshotIgnored = "raft.stale-snapshot-ignored", Safety;
     /// Entries that follow a snapshot's last entry stay in the log (Figure 13, step 6).
     27 SnapshotKeepsNewerLog = "raft.snapshot-keeps-newer-log", Safety;
-    /// A leader asks again where a transfer of a snapshot stands (§7). Liveness.
+    /// A leader polls the progress of a snapshot transfer (§7). Liveness.
     28 SnapshotRetry = "raft.snapshot-retry", Liveness;
     /// A read waits for a round that proves that the leader still leads (thesis §6.4).
     29 ReadIndexConfirmsLeadership = "raft.read-index-confirms-leadership", Safety;

@@ -1,11 +1,9 @@
 //! Log compaction and snapshot transfer.
 //!
-//! Log compaction after Raft paper §7 and thesis chapter 5. Each node makes
-//! snapshots of its own state by itself: it asks its executor (`Effect::Snapshot`),
-//! goes on meanwhile, writes what comes back, and drops the log up to a retained
-//! tail. A leader whose log no longer holds what a follower needs sends its
-//! snapshot in parts; the follower writes it, and only then puts it in the place
-//! of its state (`Effect::Restore`).
+//! Log compaction after Raft paper §7 and thesis chapter 5. Each node makes snapshots of its own state by itself: it
+//! asks its executor (`Effect::Snapshot`), goes on meanwhile, writes the result, and drops the log up to a retained
+//! tail. A leader whose log no longer holds what a follower needs sends its snapshot in parts; the follower writes it,
+//! and only then restores its state from it (`Effect::Restore`).
 //!
 //! Where this implementation differs from the paper's Figure 13:
 //! * a receiver says how many bytes it has, so that a transfer goes on where it
@@ -375,8 +373,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Puts a whole snapshot in the place of the log (Figure 13, steps 5 to 8). The state follows once it is
-    /// durable: a restart in between must find either the old log and state or the new ones.
+    /// Replaces the log with a complete snapshot (Figure 13, steps 5 to 8). The state follows once it is durable: a
+    /// restart in between must find either the old log and state or the new ones.
     fn install(&mut self, now: Now, leader: NodeId, round: u64, snapshot: Snapshot, out: &mut Effects) {
         let (base, bytes) = (snapshot.meta.base(), snapshot.data.len() as u64);
         let (committed, superseded) = (self.commit_index, self.log.last_index());

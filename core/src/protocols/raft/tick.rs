@@ -1,13 +1,11 @@
 //! How does log time pass, and how fast?
 //!
-//! Each entry's log time is the leader's wall clock, but never before the entry
-//! before it and at most [`MAX_LOG_TIME_JUMP`] after it: one leader with a wrong
-//! clock cannot make everything expire at once. What expires does so by entries
-//! alone, on all replicas at the same one. Where nobody proposes anything, the
-//! leader appends a *tick* once something is due, and when its clock is a whole
-//! jump ahead, so that the next command's log time is the leader's wall clock
-//! and no time to live begins in the past. One tick at a time: a leader that
-//! cannot commit adds one to its log and no more.
+//! Each entry's log time is the leader's wall clock, but never before the entry before it and at most
+//! [`MAX_LOG_TIME_JUMP`] after it: one leader with a wrong clock cannot make everything expire at once. Only entries
+//! expire values, so all replicas expire them at the same index. In an idle cluster, the leader appends a *tick* once
+//! something is due, and when its clock is a whole jump ahead, so that the next command's log time is the leader's wall
+//! clock and no time to live begins in the past. One tick at a time: a leader that cannot commit adds one to its log
+//! and no more.
 //!
 //! A tick is looked for at each heartbeat; an expiry is late by so much.
 

@@ -5,10 +5,8 @@
 //! replica that has the state goes on from it at once; one that sees the proof
 //! first gets a little time to get there by itself, for that spares the transfer.
 //!
-//! **Nothing of the old epoch is kept** but its requests: not in memory, and in the
-//! store no longer than the write with which the new one begins. What was
-//! promised there can harm nobody, for a quorum is out of it and nothing behind
-//! its end is executed.
+//! **A replica discards the old epoch**, except pending requests, with the write that starts the new one. This is safe,
+//! because a quorum has left the old epoch and executes nothing after its end.
 
 use std::sync::Arc;
 

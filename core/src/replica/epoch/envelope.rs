@@ -1,10 +1,8 @@
 //! Envelopes that add epochs to a protocol's messages and hard state.
 //!
-//! Messages and hard states of the whole are the protocol's own types, so that
-//! nothing above has to know of epochs. Each message type has two variants more,
-//! for what is of a later epoch and for what is about epochs; each hard state has
-//! a field for its epoch. What is done with them is the same everywhere and
-//! is here: [`in_epochs`] says which they are.
+//! The executor sees only the protocol's own types. Each message type has two extra variants: one wraps a message of a
+//! later epoch, and one carries epoch messages. Each hard state has a field for its epoch. [`in_epochs`] names these
+//! parts, and this module handles them.
 
 use super::{hard, message};
 

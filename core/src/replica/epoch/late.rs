@@ -1,12 +1,9 @@
 //! Catching up across epochs.
 //!
-//! By the proofs from where it is. A node that gets a message of an older epoch sends
-//! them; a node that gets one of a later epoch says where it is. A node that begins an
-//! epoch tells the voters of both, and again, less and less often, those of the
-//! new ones of whom it has heard nothing in it: a new voter knows of nothing
-//! before a node tells it, and where all are replaced only those can who have
-//! no vote any more. These are *retired*: they order nothing, and serve the proofs
-//! and the last state that they had.
+//! A node that receives a message of an older epoch replies with the missing epoch proofs. A node that receives one of
+//! a later epoch reports its own epoch. A node that starts an epoch notifies the old and new voters, and repeats this
+//! with backoff to silent new voters. Former voters do so too, because all voters may have been replaced. They are
+//! *retired*: they only serve the proofs and their last state.
 //!
 //! Bounded: each peer is answered once in half a pause, with so many proofs.
 

@@ -13,7 +13,7 @@ use super::proof::{EndVote, EpochProof};
 /// Most proofs in a message; a node that needs more asks on.
 pub const PROOFS: usize = 8;
 
-/// What a replica says about epochs.
+/// A message about epochs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// To the other voters: the epoch has ended here, with this state.

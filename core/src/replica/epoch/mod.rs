@@ -1,18 +1,13 @@
 //! Reconfiguration by epochs: one protocol instance for each set of voters.
 //!
-//! They stay the same for an *epoch*, which is one instance of the protocol. Its
-//! number is the `configuration` in the domain of all that is signed in it, so
-//! nothing that was said in one epoch means anything in another. [`Epochs`] runs
-//! one instance after the other, for any protocol that is an [`Instance`].
+//! The voters stay the same for an *epoch*, which is one instance of the protocol. Its number is the `configuration` in
+//! the domain of every signature, so a statement is valid in one epoch only. [`Epochs`] runs one instance after the
+//! other, for any protocol that is an [`Instance`].
 //!
-//! **Who asks**: the operator, with a request under its own key ([`change`]). **Where
-//! it ends**: at the first such request in the order that is valid. Nothing
-//! behind it is executed; what waits goes along. **What proves it**: a quorum of the
-//! *old* voters signs the state at the end, with the new voters in it ([`proof`]).
-//! **How it goes on**: the old instance is dropped for good, and one of the new
-//! voters begins behind that state, its *root*. A node that has the state goes on at
-//! once; a new voter, or one that slept, begins without it and fetches it under
-//! the root's proof, as any replica does that has fallen far behind.
+//! The operator signs a request ([`change`]). The epoch ends at the first valid request in the order, and executes
+//! nothing after it. A quorum of the *old* voters signs the final state and the new voters ([`proof`]). A new instance
+//! starts from that state, its *root*, and takes over the pending requests. A replica without the state fetches it, as
+//! any lagging replica does.
 //!
 //! After Lamport, Malkhi and Zhou ("Reconfiguring a state machine", stoppable
 //! instances), BFT-SMaRt (an operator's request, ordered like any) and LibraBFT

@@ -1,11 +1,9 @@
 //! What proves that an epoch has ended, and how the next begins?
 //!
-//! A quorum of the voters that it had has signed the state at its end and who
-//! votes from there on. The statement is of the *next* epoch's domain and of a
-//! kind of its own: it is no checkpoint of either epoch, so nobody takes the last
-//! state of one epoch for a state in the middle of it. Proofs one after another,
-//! each verified with the voters of the one before, are an *epoch change proof*
-//! (LibraBFT): a node that knows the first members can follow it to the present.
+//! A quorum of the old voters signs the final state and the new voters. The statement has its own kind and the *next*
+//! epoch's domain, so it cannot be mistaken for a checkpoint. Proofs one after another, each verified with the voters
+//! of the one before, are an *epoch change proof* (LibraBFT): a node that knows the first members can follow it to the
+//! present.
 
 use std::sync::Arc;
 

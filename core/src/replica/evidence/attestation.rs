@@ -1,15 +1,12 @@
 //! Attestations: signed statements in the compact form that evidence uses.
 //!
-//! An [`Attestation`] holds what one signature is over, and no more: certificates that
-//! a view change carries are not signed by its sender, so they are not in it,
-//! and a node that spoils them on the way spoils nobody's name. Only of a block that
-//! is voted for the parent's certificate has to be shown ([`Attestation::VoteFor`]).
+//! An [`Attestation`] holds exactly the data that one signature covers. It omits the certificates in a view change,
+//! because the sender does not sign them and a forwarder could corrupt them. Only [`Attestation::VoteFor`] also shows
+//! the parent's certificate.
 //!
-//! Attestations come from the messages of PBFT, `HotStuff` and the hybrid's two rounds
-//! (see `accuse` in each), from
-//! certificates within them too. Checkpoints are
-//! left out: who tells two states of one number may have a state machine that
-//! is wrong, and that is no lie.
+//! Attestations come from the messages of PBFT, `HotStuff` and the hybrid's two rounds (see `accuse` in each), from
+//! certificates within them too. Checkpoints are left out: conflicting ones may come from a faulty state machine and do
+//! not prove a lie.
 
 use std::sync::Arc;
 

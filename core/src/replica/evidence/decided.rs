@@ -1,11 +1,9 @@
 //! How does a cluster decide that a node has lied?
 //!
-//! A replica asks for it as a client does, under its own key: the payload of the
-//! request is the evidence. A node that accepts the request, in whatever message it
-//! comes, has verified the evidence's signatures
-//! ([`Bundle::claims`](crate::replica::Bundle::claims)); when it is applied the attestations are judged
-//! again. What convicts nobody changes nothing, and neither does a second piece
-//! against one culprit: then the verdict is known.
+//! A replica asks for it as a client does, under its own key: the payload of the request is the evidence. A node that
+//! accepts the request, in whatever message it comes, has verified the evidence's signatures
+//! ([`Bundle::claims`](crate::replica::Bundle::claims)); when it is applied the attestations are judged again. Invalid
+//! evidence changes nothing, and neither does evidence against a convicted node.
 
 use bytes::Bytes;
 

@@ -151,7 +151,7 @@ impl Evidence {
     /// Reads evidence back.
     ///
     /// # Errors
-    /// Where the bytes are too many, are no evidence, or are not the encoding that it has.
+    /// The bytes are too long, are not evidence, or are not its canonical encoding.
     pub fn decode(bytes: &[u8]) -> Result<Self, NoProof> {
         if bytes.len() > MAX_BYTES {
             return Err(NoProof::Malformed);

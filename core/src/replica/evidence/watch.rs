@@ -1,12 +1,11 @@
 //! How does a replica notice that a node contradicts itself?
 //!
-//! It remembers what each peer has said of late and holds every new attestation
-//! against that. Bounded: of each peer so many attestations, the newest, and its last
-//! view change (in the hybrid: vote and stop statement) and timeout; of the blocks that were proposed so many headers.
-//! Who floods displaces its own attestations alone. A peer is found out once.
+//! A replica compares each new attestation with the peer's recent ones. It keeps a bounded number for each peer, plus
+//! its last view change and timeout (in the hybrid: vote and stop statement), and a bounded number of block headers. A
+//! flooding peer evicts only its own attestations. Each peer is reported once.
 //!
-//! The caller must verify each attestation first. A forged one could take the place of one that
-//! is, and evidence with it would convict nobody.
+//! The caller must verify each attestation first. A forged one could evict a real one and would make the evidence
+//! invalid.
 
 use std::collections::VecDeque;
 

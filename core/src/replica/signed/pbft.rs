@@ -178,7 +178,7 @@ pub(crate) fn new_view_statement(domain: &Domain, view: Term, content: &Hash256)
 
 /// What a set of view changes leads to (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Follows {
+pub struct NewViewPlan {
     /// The highest proven checkpoint: min-s.
     pub stable: Option<Arc<StableCheckpoint>>,
     /// What is ordered again, in order, and what proves it; a null request has no proof.
@@ -190,7 +190,7 @@ pub struct Follows {
 ///
 /// The view changes are well formed and their signatures hold. `with_null` is the rule `pbft.null-requests`.
 #[must_use]
-pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> Follows {
+pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> NewViewPlan {
     let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {
         // Two proofs of one checkpoint are of one state; which of them is taken makes no difference.
         stable.checkpoint.sequence
@@ -212,5 +212,5 @@ pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool)
         Some(prepared) => Some((sequence, prepared.subject.hash, Some(Arc::clone(prepared)))),
         None => with_null.then_some((sequence, null, None)),
     });
-    Follows { values: values.collect(), stable: stable.cloned() }
+    NewViewPlan { values: values.collect(), stable: stable.cloned() }
 }

@@ -1,17 +1,16 @@
 //! Equivalence of states.
 //!
-//! Two reasons make many worlds one: a message that can do nothing any more is as
-//! good as lost, and it does not matter what the nodes are called. The arguments
-//! stand at the functions; `tests` holds both against what such worlds do.
+//! Two reductions merge states. The search drops messages that can have no effect, and it ignores node names. Each
+//! function explains why it is sound, and `tests` checks both.
 
 use quorumscope_core::few;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
 
-use super::{Kept, Model};
+use super::{Model, NodeSummary};
 use crate::exhaust::hash::Hash128;
 use crate::exhaust::local::small;
 
-impl Kept {
+impl NodeSummary {
     /// Whether the node is in this term for good or beyond it, and `uses` nothing of it any more: a role that it has
     /// in no term that is on its disk does not come back.
     fn has_left(&self, term: u8, uses: bool) -> bool {

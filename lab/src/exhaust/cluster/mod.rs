@@ -5,16 +5,14 @@
 //! up of the bounds. Nodes' states, messages and the outcomes of inputs are kept
 //! once and named by numbers, so that a step of the world is a look-up.
 //!
-//! **Loss** is no step of its own. A message stays on its way until it is
-//! delivered, and a new one that finds its link full is lost or takes the place
-//! of one that is there; both are explored. Whatever can happen without a message
-//! can happen beside it, so nothing is missed.
+//! **Loss** is not a separate step. A message stays on its way until it is delivered, and a new one that finds its link
+//! full is lost or replaces one that is there; both are explored. Whatever can happen without a message can happen
+//! beside it, so nothing is missed.
 //!
 //! **Names do not matter.** A world's key is the lowest hash under all orders of
 //! the nodes.
 //!
-//! Here is what is kept; what follows from a world is in `step`, and which
-//! worlds count as the same in `alike`.
+//! This file defines the state. `step` computes successors, and `alike` defines equivalence.
 
 mod alike;
 mod step;
@@ -29,7 +27,7 @@ use quorumscope_core::types::NodeId;
 use super::bounds::Bounds;
 use super::check::{Committed, Finding, Past};
 use super::hash::{Hash128, Index};
-use super::local::{Brief, Disk, Happening, Local, Outcome, small};
+use super::local::{Brief, Disk, Local, NodeInput, Outcome, small};
 use super::moves::{Act, Move};
 use alike::{orders, place_of};
 
@@ -37,7 +35,7 @@ use alike::{orders, place_of};
 const MAX_CUTS: u8 = 6;
 
 /// What is often asked of a node's state.
-struct Kept {
+struct NodeSummary {
     /// Its hash under each order of the nodes.
     hashes: Box<[u128]>,
     /// The lowest of them: the same whatever the nodes are called.
@@ -55,7 +53,7 @@ struct Kept {
 }
 
 /// The outcome of an input, kept once.
-struct Known {
+struct CachedOutcome {
     next: u32,
     /// Receiver and message.
     sends: Box<[(u8, u32)]>,
@@ -85,11 +83,11 @@ pub(super) struct Model {
     order_of: Vec<u8>,
     /// Nodes' states, and what is often asked of each.
     locals: Vec<Local>,
-    kept: Vec<Kept>,
+    kept: Vec<NodeSummary>,
     local_index: Index,
     messages: Vec<Message>,
     message_index: Index,
-    known: Vec<Known>,
+    known: Vec<CachedOutcome>,
     known_index: Index,
     pasts: Vec<Arc<Past>>,
     past_index: Index,
@@ -180,7 +178,7 @@ impl Model {
         let (number, new) = self.local_index.insert(hashes[0]);
         if new {
             let class = hashes.iter().copied().min().unwrap_or_default();
-            self.kept.push(Kept {
+            self.kept.push(NodeSummary {
                 hashes,
                 class,
                 log: local.log().into(),
@@ -206,22 +204,22 @@ impl Model {
         number + 1
     }
 
-    pub(super) fn happening(&self, act: Act) -> Happening {
+    pub(super) fn happening(&self, act: Act) -> NodeInput {
         let value = act.0 >> 9;
         match act.kind() {
-            0 => Happening::TimesOut,
-            1 => Happening::Syncs,
-            2 => Happening::LosesStore,
-            3 => Happening::Command(small(u64::from(value))),
-            4 => Happening::Crashes { kept: small(u64::from(value)) },
+            0 => NodeInput::TimesOut,
+            1 => NodeInput::Syncs,
+            2 => NodeInput::LosesStore,
+            3 => NodeInput::Command(small(u64::from(value))),
+            4 => NodeInput::Crashes { kept: small(u64::from(value)) },
             _ => {
                 let message = self.message(value).expect("only kept messages are delivered").clone();
-                Happening::Receives { from: NodeId((act.0 >> 3 & 7) + 1), message }
+                NodeInput::Receives { from: NodeId((act.0 >> 3 & 7) + 1), message }
             }
         }
     }
 
-    fn known(&self, local: u32, act: Act) -> Option<&Known> {
+    fn known(&self, local: u32, act: Act) -> Option<&CachedOutcome> {
         self.known.get(self.known_index.find(outcome_key(local, act))? as usize)
     }
 
@@ -251,7 +249,7 @@ impl Model {
             let sends = sends.collect();
             let next = self.keep(next);
             let marks = (outcome != Outcome::default()).then(|| Box::new(outcome));
-            self.known.push(Known { next, sends, marks, syncs });
+            self.known.push(CachedOutcome { next, sends, marks, syncs });
         }
         number as usize
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::NodeId;
 
-use super::{Kept, Known, Model, Next};
+use super::{CachedOutcome, Model, Next, NodeSummary};
 use crate::exhaust::check::{Finding, Past, logs_match};
 use crate::exhaust::hash::Hash128;
 use crate::exhaust::moves::{Act, Move, Used};
@@ -20,7 +20,7 @@ impl Model {
         out.moves.clear();
         let used = Used::of(state[state.len() - 1]);
         for node in 0..self.bounds.nodes {
-            let Kept { leads, waits, pending, term, .. } = self.kept[state[usize::from(node)] as usize];
+            let NodeSummary { leads, waits, pending, term, .. } = self.kept[state[usize::from(node)] as usize];
             let stalls = self.bounds.pending > 0 && pending >= self.bounds.pending;
             if pending > 0 {
                 self.go(state, Move { node, act: Act::SYNCS, slot: None }, out);
@@ -30,7 +30,7 @@ impl Model {
             }
         }
         for node in 0..self.bounds.nodes {
-            let Kept { leads, pending, .. } = self.kept[state[usize::from(node)] as usize];
+            let NodeSummary { leads, pending, .. } = self.kept[state[usize::from(node)] as usize];
             let stalls = self.bounds.pending > 0 && pending >= self.bounds.pending;
             if leads && !stalls && used.commands < self.bounds.commands {
                 self.go(state, Move { node, act: Act::command(used.commands + 1), slot: None }, out);
@@ -125,7 +125,7 @@ impl Model {
         before: u32,
         outcome: usize,
     ) -> Result<(), Finding> {
-        let Known { next, marks, .. } = &self.known[outcome];
+        let CachedOutcome { next, marks, .. } = &self.known[outcome];
         let (was, is) = (&self.kept[before as usize], &self.kept[*next as usize]);
         let id = NodeId(node as u32 + 1);
         let past_at = after.len() - 2;

@@ -1,9 +1,7 @@
 //! Conflicting blocks from a Byzantine leader.
 //!
-//! The block leaves the chain that the honest one follows, or its stamp does not
-//! follow from it. What would make others go on with it is a certificate, and the
-//! tricks differ in what that is: signatures of others that are made up, the
-//! liar's own one several times, or an old certificate under a later view.
+//! The rival block forks the chain or has an invalid log time. Other replicas follow it only with a certificate. The
+//! tricks supply one with forged signatures, with the liar's signature repeated, or by relabelling an old certificate.
 
 use std::sync::Arc;
 
@@ -17,21 +15,21 @@ use quorumscope_core::rules::{Rule, Rules as _};
 use quorumscope_core::types::{NodeId, Term, Wall};
 
 use super::lies::{Replica, domain, known, vote};
-use crate::adversary::Means;
+use crate::adversary::Attacker;
 
 /// Makes a certificate of a statement.
-type Sign = fn(&mut Means<'_, Replica>, &Statement) -> Certificate;
+type Sign = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
 
 /// A block that follows nothing, and its certificate, of whose signatures the liars' hold.
-pub(super) fn forged(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Message>> {
-    after_nothing(message, means, |means, statement| means.certificate(|_| statement.clone()))
+pub(super) fn forged(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    after_nothing(message, attacker, |attacker, statement| attacker.certificate(|_| statement.clone()))
 }
 
 /// The same with a certificate of one voter alone.
-pub(super) fn signed_thrice(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Message>> {
-    after_nothing(message, means, |means, statement| {
-        let needed = means.plan.quorum.needed();
-        let own = (means.me, means.sign(statement));
+pub(super) fn signed_thrice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    after_nothing(message, attacker, |attacker, statement| {
+        let needed = attacker.plan.quorum.needed();
+        let own = (attacker.me, attacker.sign(statement));
         repeated(&vec![own; needed as usize])
     })
 }
@@ -42,58 +40,58 @@ fn repeated(signed: &[(NodeId, Signature)]) -> Certificate {
     read.unwrap_or_default()
 }
 
-fn after_nothing(message: &Message, means: &mut Means<'_, Replica>, sign: Sign) -> Option<Vec<Message>> {
-    let honest = own_proposal(message, means)?;
+fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: Sign) -> Option<Vec<Message>> {
+    let honest = own_proposal(message, attacker)?;
     let view = honest.block.view();
     let lie = Block::new(view, Arc::new(QuorumCertificate::genesis()), honest.block.batch().clone());
     if lie.hash() == honest.block.hash() {
         return None;
     }
-    let domain = domain(means);
-    let names_view = means.config.rules.on(Rule::HotStuffCertificateNamesView);
+    let domain = domain(attacker);
+    let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
     let before = Term(view.0.checked_sub(1)?);
     let entered_by = (before > Term(0)).then(|| {
-        let certificate = sign(means, &timeout_statement(&domain, before, Term(0)));
+        let certificate = sign(attacker, &timeout_statement(&domain, before, Term(0)));
         let highs = certificate.signatures().iter().map(|_| Term(0)).collect();
         Arc::new(TimeoutCertificate { view: before, highs, certificate })
     });
-    let certificate = sign(means, &vote_statement(&domain, view, &lie.hash(), names_view));
+    let certificate = sign(attacker, &vote_statement(&domain, view, &lie.hash(), names_view));
     let certified = QuorumCertificate { view, block: lie.hash(), certificate };
-    Some(vec![propose(lie, entered_by, means), Message::Certificate(Arc::new(certified))])
+    Some(vec![propose(lie, entered_by, attacker), Message::Certificate(Arc::new(certified))])
 }
 
 /// A block that follows the oldest certificate that the liar knows, as if that were of the view before, with the liar's
 /// vote for it.
-pub(super) fn renamed(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Message>> {
-    let honest = own_proposal(message, means)?;
+pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let honest = own_proposal(message, attacker)?;
     let highest = honest.block.justify();
-    let older = known(means).into_iter().map(|block| block.justify());
+    let older = known(attacker).into_iter().map(|block| block.justify());
     let older = older.filter(|proof| Term(0) < proof.view && proof.view < highest.view);
     let oldest = older.min_by_key(|proof| proof.view)?.as_ref().clone();
     let view = Term(honest.block.view().0.checked_sub(1)?);
     let justify = Arc::new(QuorumCertificate { view, ..oldest });
     let lie = Block::new(honest.block.view(), justify, honest.block.batch().clone());
-    let own = vote(lie.view(), lie.hash(), means);
-    Some(vec![propose(lie, None, means), Message::Vote(own)])
+    let own = vote(lie.view(), lie.hash(), attacker);
+    Some(vec![propose(lie, None, attacker), Message::Vote(own)])
 }
 
 /// The honest block, but stamped with the beginning of time.
-pub(super) fn of_another_time(message: &Message, means: &mut Means<'_, Replica>) -> Option<Vec<Message>> {
-    let honest = own_proposal(message, means)?;
+pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let honest = own_proposal(message, attacker)?;
     let block = &honest.block;
     block.batch().log_time()?;
     let batch = Batch::new(Some(Wall(0)), block.batch().bundles().to_vec());
     let lie = Block::new(block.view(), Arc::clone(block.justify()), batch);
-    Some(vec![propose(lie, honest.entered_by.clone(), means)])
+    Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
 }
 
 /// What the liar proposes where it leads; passed on for another leader, a proposal stays as it is.
-fn own_proposal<'a>(message: &'a Message, means: &Means<'_, Replica>) -> Option<&'a Proposal> {
+fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
-    (means.plan.quorum.in_turn(honest.block.view()) == Some(means.me)).then_some(honest.as_ref())
+    (attacker.plan.quorum.in_turn(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())
 }
 
-fn propose(block: Block, entered_by: Option<Arc<TimeoutCertificate>>, means: &mut Means<'_, Replica>) -> Message {
-    let signature = means.sign(&proposal_statement(&domain(means), block.view(), &block.hash()));
+fn propose(block: Block, entered_by: Option<Arc<TimeoutCertificate>>, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let signature = attacker.sign(&proposal_statement(&domain(attacker), block.view(), &block.hash()));
     Message::Proposal(Arc::new(Proposal { block: Arc::new(block), signature, entered_by }))
 }

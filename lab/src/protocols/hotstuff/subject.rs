@@ -8,14 +8,14 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::Term;
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
-use crate::sim::{Asks, Coverage, Replica};
+use crate::sim::{Coverage, Replica, Routing};
 
 /// A simulated node.
 pub(crate) type Node = Epochs<HotStuff<Switches>>;
 
 impl Replica for HotStuff<Switches> {
     const NAME: &str = "hotstuff";
-    const ASKS: Asks = Asks::All;
+    const ROUTING: Routing = Routing::All;
 
     fn rules(config: &Self::Config) -> Switches {
         config.rules

@@ -91,7 +91,7 @@ fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group
     board::slot(link.sequence, link.hash, Some(link.requests), reached, columns)
 }
 
-/// Who feels threatened, and once it has stopped itself, who has stopped.
+/// The alarms that a replica has received and, once it has stopped, the stop statements.
 fn on_the_way_out(replica: &Replica, quorum: &Byzantine) -> Option<Group> {
     let (label, template, by, column) = match replica.phase {
         Phase::Rounds if replica.alarms.is_empty() => return None,

@@ -25,7 +25,7 @@ const COMMITTED: Basis = Basis(
     "Hybrid, 1",
 );
 const WISH: Basis =
-    Basis("Asking for a term is no vote: the replica keeps working. One of f+1 that ask is honest.", "Hybrid, 2");
+    Basis("Asking for a term is not a vote: the replica keeps working. One of f+1 that ask is honest.", "Hybrid, 2");
 const VOTE: Basis = Basis("A vote ends all acknowledgements in older terms and shows what was prepared.", "Hybrid, 2");
 const ENTERED: Basis =
     Basis("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");

@@ -53,7 +53,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .detail("{node} rejected ballot {ballot}")
             .because(PROMISE),
         Event::RejectedNonVoter(ballot) => {
-            with!(out, ballot).says("{node} rejected ballot {ballot}: its proposer is no voter.").because(LEADER)
+            with!(out, ballot).says("{node} rejected ballot {ballot}: its proposer is not a voter.").because(LEADER)
         }
         Event::BecameLeader(ballot, by) => with!(out, ballot, by)
             .says("{node} leads ballot {ballot} with the promises of {by}.")
@@ -125,7 +125,7 @@ fn stepped_down(reason: StepDown, out: &mut Description) -> &mut Description {
         StepDown::Overtaken => out.reason("another ballot is ahead of it"),
         StepDown::NoQuorum => out.reason("no majority answers"),
         StepDown::DiskHangs => out.reason("its disk hangs"),
-        StepDown::Removed => out.reason("it is no voter any more"),
+        StepDown::Removed => out.reason("it is no longer a voter"),
     }
     .says("{node} gave up ballot {ballot}: {reason}.")
     .headline("{node} gave up ballot {ballot}")

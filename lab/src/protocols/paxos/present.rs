@@ -7,7 +7,6 @@ use quorumscope_core::rules::Rule;
 use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
 use super::{board, messages};
 use crate::trace::describe::Basis;
-use crate::trace::face;
 use crate::trace::present::{Presentation, Sections};
 use crate::view::NodeView;
 
@@ -17,7 +16,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     role_words: |role| match role {
         Role::Follower => "acceptor",
         Role::Candidate => "proposer",
-        Role::PreCandidate | Role::Leader | Role::Learner | Role::Observer | Role::Edge => face::role_words(role),
+        Role::PreCandidate | Role::Leader | Role::Learner | Role::Observer | Role::Edge => role.name(),
     },
     campaigned: "started a ballot",
     kinds: messages::KINDS,
@@ -30,6 +29,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit: CHOSEN,
     conflict: ADOPT,
     decided: "Instance {index} is chosen: a majority has stored its value in one ballot.",
+    decided_line: "instance {index} is chosen",
     board: Some(("Instances", board::board)),
     members_at: |view, node| replica(node).map_or_else(|| view.members_in_log(node), |replica| replica.members.clone()),
     why_committed: |_, _, _, _, out| _ = out.says(PRESENTATION.decided).because(CHOSEN),

@@ -7,6 +7,7 @@ use crate::protocols::ProtocolName;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{Run, Scenario};
 use crate::trace::face::{self, Board, Table};
+use crate::trace::narrate;
 use crate::trace::why::explain;
 use crate::view::View;
 
@@ -57,4 +58,16 @@ fn each_record_of_a_heavy_run_has_a_complete_sentence_and_cites_no_other_protoco
             assert!(!told.paper.contains("Raft"), "{told:?}");
         }
     }
+}
+
+#[test]
+fn the_list_of_events_says_chosen_as_the_board_does() {
+    let records = records(
+        &Scenario::from_toml(include_str!("../../../../tests/scenarios/paxos-chosen-unknown.toml"))
+            .expect("a scenario"),
+    );
+    let lines = records.iter().filter_map(|record| narrate::line(record, ProtocolName::Paxos, |_| None));
+    let lines: Vec<String> = lines.map(|line| line.text).collect();
+    assert!(lines.contains(&"instance 2 is chosen".into()), "{lines:?}");
+    assert!(!lines.concat().contains("committed"), "{lines:?}");
 }

@@ -8,14 +8,14 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::Term;
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
-use crate::sim::{Asks, Coverage, Replica};
+use crate::sim::{Coverage, Replica, Routing};
 
 /// A simulated node.
 pub(crate) type Node = Epochs<Pbft<Switches>>;
 
 impl Replica for Pbft<Switches> {
     const NAME: &str = "pbft";
-    const ASKS: Asks = Asks::Primary;
+    const ROUTING: Routing = Routing::Primary;
 
     fn rules(config: &Self::Config) -> Switches {
         config.rules

@@ -354,7 +354,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::LeaderDiskWorks])
             .shows("waited", waited),
         Event::QuorumUnheard { heard, within } => with!(out, heard, span = within)
-            .says("{node} has heard from {heard} alone for {span}, which is no quorum.")
+            .says("{node} has heard from {heard} alone for {span}, which is not a quorum.")
             .because(basis::CHECK_QUORUM)
             .by(&[Rule::CheckQuorum, Rule::VotersConfirm])
             .shows("heard", heard)

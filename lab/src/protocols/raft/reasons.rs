@@ -149,7 +149,7 @@ pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mu
         Part::Learner => (", in which it learns and has no vote yet", basis::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
         Part::Observer => (", in which it observes", basis::OBSERVER, &[Rule::VotersConfirm]),
         Part::Edge => (", in which it holds a part of the state", basis::EDGE, &[Rule::EdgeStartsAnew]),
-        Part::Spare | Part::StandsBy | Part::Retired => (", in which it is no member", basis::JOINT, joint),
+        Part::Spare | Part::StandsBy | Part::Retired => (", in which it is not a member", basis::JOINT, joint),
     };
     out.clause("part", part).because(basis).by(rules)
 }

@@ -12,7 +12,7 @@ use quorumscope_core::types::{ClientId, Incarnation, Mono, RequestNumber, Time, 
 
 use super::*;
 use crate::trace::why::committed::why_committed;
-use crate::trace::why::why_lost;
+use crate::trace::why::explain;
 use crate::view::{Liveness, NodeView};
 
 fn record(sequence: u64, node: u32, body: Body) -> Record {
@@ -93,9 +93,8 @@ fn a_lost_message_names_its_ends_and_the_reason() {
         record(2, 1, Body::Dropped { message: RecordId { origin: NodeId(0), sequence: 1 }, reason: DropReason::Cut }),
     ];
     let lookup = |id| records.iter().find(|record| record.id == id);
-    let answer = why_lost(records.iter().rev(), lookup, ProtocolName::Raft, records[0].id).expect("it was lost");
-    assert_eq!(answer.explanation.sentence, "“unknown” from n1 to c2 was lost: the link from n1 to c2 is cut.");
-    assert_eq!(why_lost(records.iter().rev(), lookup, ProtocolName::Raft, records[1].id), None);
+    let explanation = explain(&records[1], ProtocolName::Raft, lookup);
+    assert_eq!(explanation.sentence, "“unknown” from n1 to c2 was lost: the link from n1 to c2 is cut.");
 }
 
 /// Five nodes; each holds entries of these terms, of which the given number is durable.

@@ -124,7 +124,7 @@ pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
             .says("{from} proves to {node} that {culprit} lies: it {offence}."),
         Event::Unfounded { from } => with!(out, from)
             .says("{from} sent {node} evidence that proves no lie.")
-            .because(Basis("Statements that an honest node could have signed are no evidence.", MANUAL)),
+            .because(Basis("Statements that an honest node could have signed are not evidence.", MANUAL)),
         Event::Convicted(conviction) => convicts(conviction, CONVICTION, out)
             .says("{node} applied the conviction of {culprit}: it {offence}.")
             .headline("{node}: {culprit} is convicted, it {offence}"),

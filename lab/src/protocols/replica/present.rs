@@ -1,6 +1,6 @@
 //! Presentation that the Byzantine protocols share.
 //!
-//! Their commits rest on certificates. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
+//! Commits have certificates. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::Byzantine;
@@ -9,7 +9,6 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::text::text;
 use crate::trace::describe::{Basis, Description, Proof, describe, with};
-use crate::trace::face;
 use crate::trace::present::{Presentation, Sections};
 use crate::trace::why::Records;
 use crate::trace::why::committed::{Support, known_to};
@@ -38,7 +37,7 @@ pub(crate) fn role_words(role: Role) -> &'static str {
     match role {
         Role::Follower => "replica",
         Role::Learner => "no vote",
-        Role::PreCandidate | Role::Candidate | Role::Leader | Role::Observer | Role::Edge => face::role_words(role),
+        Role::PreCandidate | Role::Candidate | Role::Leader | Role::Observer | Role::Edge => role.name(),
     }
 }
 

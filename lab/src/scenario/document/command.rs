@@ -25,7 +25,7 @@ impl Addressing for Selectors {
     type Ends = Targets;
     type Link = Links;
     type Groups = Groups;
-    type Message = Which;
+    type Message = MessageTarget;
     type Change = Change;
 }
 
@@ -75,7 +75,7 @@ impl Links {
 
 /// Which messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum MessageTarget {
     /// The message of this record.
     Id(u64),
     /// All on their way that fit, and for a while those that leave later.

@@ -115,13 +115,13 @@ pub enum Fact {
         operation: String,
         /// What it was told.
         #[serde(rename = "*")]
-        is: Told,
+        is: ExpectedAnswer,
     },
     /// Of a request that was answered before a quorum had it, this became.
     Early {
         /// What was asked: `set x = 1`.
         operation: String,
-        /// What became of it.
+        /// The outcome.
         is: Fate,
     },
     /// So often this happened in the run.
@@ -138,7 +138,7 @@ pub enum Fact {
 /// What a client was told.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Told {
+pub enum ExpectedAnswer {
     /// Nothing yet.
     Nothing,
     /// This, as people read it: `1 (by lease)`.

@@ -1,11 +1,8 @@
 //! The data model of a scenario.
 //!
-//! A scenario is plain data: where a run starts from, what is done to it and
-//! when, and what is expected of it. The same document is a lesson's run, a
-//! test, a bug report and the content of a share link, so whatever can happen
-//! to a run by hand or by chance can be written here. What is done is in
-//! `command`, what is expected in `expect`. Read `file` for the TOML form, `run`
-//! for what a scenario does.
+//! A scenario holds a run's initial settings, steps and expectations. It can express every interactive command and
+//! every generated fault. `command` defines actions, and `expect` expectations. Read `file` for the TOML form and `run`
+//! for execution.
 
 mod command;
 mod expect;
@@ -14,8 +11,8 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
 
 pub(crate) use command::unsupported;
-pub use command::{Change, Groups, Links, Pattern, Selectors, StepCommand, Which};
-pub use expect::{Bound, Commit, Comparison, Expect, Fact, Told, When};
+pub use command::{Change, Groups, Links, MessageTarget, Pattern, Selectors, StepCommand};
+pub use expect::{Bound, Commit, Comparison, Expect, ExpectedAnswer, Fact, When};
 
 use crate::keys::Scheme;
 pub use crate::protocols::ProtocolName;

@@ -1,9 +1,7 @@
 //! Random Byzantine behaviour for explorations.
 //!
-//! As many as the protocol bears, or fewer: each has tricks of its own, or they
-//! work together. More than that are asked for to see what nothing can bear:
-//! then all are twins with one plan, the first primary is one of them, and the
-//! honest nodes of the two sides do not hear each other for a while.
+//! A run normally has at most f liars, which act alone or collude. If the plan asks for more, all are colluding twins,
+//! including the first primary, and a temporary partition separates the two honest sides.
 
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::rng::Rng;

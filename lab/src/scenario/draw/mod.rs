@@ -50,31 +50,13 @@ pub fn generate(
     let mut scenario = Scenario::new(protocol, nodes, seed);
     scenario.name = format!("Seed {seed}");
     scenario.until = until.max(shortest);
-    scenario.signer = if protocol.signs() { plan.signer } else { scenario.signer };
-    scenario.network = Network {
-        latency: plan.latency,
-        drop_ppm: plan.drop_ppm,
-        duplicate_ppm: plan.duplicate_ppm,
-        ..Network::default()
-    };
-    scenario.disk = plan.disk;
     scenario.rules_off = rules_off.iter().chain(&plan.rules_off).copied().collect();
     few::sort(&mut scenario.rules_off, |a, b| a < b);
     scenario.rules_off.dedup();
     let drawn = Kind::of(seed);
     let plan = settle_hanging(plan.clone(), scenario.protocol, nodes, &drawn);
     let plan = &settle_lone(settle_leases(settle_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
-    let mut settings = plan.settings.clone();
-    settings.for_each(|settings| settings.vary(plan, &drawn, &scenario.voters));
-    scenario.settings = settings.only(protocol);
-    scenario.clients = clients(plan);
-    if plan.varied {
-        drawn.vary(&mut scenario);
-    }
-    if !protocol.supports(Feature::EarlyAnswers) {
-        let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());
-        workloads.for_each(|workload| workload.mixed = false);
-    }
+    configure(&mut scenario, plan, &drawn);
     let nodes_drawn = scenario.nodes.clone();
     let spare = NodeId(nodes.saturating_add(1));
     if (plan.replaced || plan.edges > 0) && nodes < MAX_NODES {
@@ -102,21 +84,7 @@ pub fn generate(
         machine: scenario.machine.kind,
         plan,
     };
-    draw.crashes();
-    draw.pauses();
-    let has_spare = scenario.nodes.contains(&spare);
-    if has_spare && plan.replaced {
-        draw.replacement(spare);
-    }
-    draw.cuts();
-    draw.conditions();
-    draw.changes();
-    draw.observers();
-    if has_spare && !plan.replaced {
-        draw.edges(spare);
-    }
-    draw.hanging_disks();
-    draw.calm();
+    draw.faults(scenario.nodes.contains(&spare).then_some(spare));
     let mut steps = draw.steps;
     // Without learners, a node joins by its promotion alone.
     steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
@@ -130,8 +98,31 @@ pub fn generate(
     scenario
 }
 
-/// Who loses its disk has no say until another node takes its place. Where few are left to vote because others were
-/// taken out, that is too much for any quorum: a run has either the one or the other. Of two nodes neither can do without.
+/// Applies the plan's network, settings and clients.
+fn configure(scenario: &mut Scenario, plan: &Plan, drawn: &Kind) {
+    let protocol = scenario.protocol;
+    scenario.signer = if protocol.signs() { plan.signer } else { scenario.signer };
+    scenario.network = Network {
+        latency: plan.latency,
+        drop_ppm: plan.drop_ppm,
+        duplicate_ppm: plan.duplicate_ppm,
+        ..Network::default()
+    };
+    scenario.disk = plan.disk;
+    let mut settings = plan.settings.clone();
+    settings.for_each(|settings| settings.vary(plan, drawn, &scenario.voters));
+    scenario.settings = settings.only(protocol);
+    scenario.clients = clients(plan);
+    if plan.varied {
+        drawn.vary(scenario);
+    }
+    if !protocol.supports(Feature::EarlyAnswers) {
+        let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());
+        workloads.for_each(|workload| workload.mixed = false);
+    }
+}
+
+/// A run either loses a disk or removes members: both together could leave no quorum. Two nodes cannot spare a disk.
 fn settle_disks(plan: &Plan, nodes: u32, drawn: &Kind) -> Plan {
     let mut plan = plan.clone();
     if plan.lost_disks > 0 && plan.changes + plan.observers > 0 {
@@ -231,6 +222,24 @@ struct Draw<'a> {
 }
 
 impl Draw<'_> {
+    /// Draws all faults. Changing the order changes every seed's run.
+    fn faults(&mut self, spare: Option<NodeId>) {
+        self.crashes();
+        self.pauses();
+        if let Some(spare) = spare.filter(|_| self.plan.replaced) {
+            self.replacement(spare);
+        }
+        self.cuts();
+        self.conditions();
+        self.changes();
+        self.observers();
+        if let Some(spare) = spare.filter(|_| !self.plan.replaced) {
+            self.edges(spare);
+        }
+        self.hanging_disks();
+        self.calm();
+    }
+
     fn node(&mut self) -> NodeId {
         let chosen = self.rng.below(self.nodes.len() as u64);
         usize::try_from(chosen).ok().and_then(|chosen| self.nodes.get(chosen)).copied().unwrap_or(NodeId(1))

@@ -10,7 +10,7 @@ use super::de::{Variant, variants};
 use super::ser::{Line, entries, line};
 use super::value::{Result, Value};
 use super::{forms, liar};
-use crate::scenario::{Change, Groups, Links, Pattern, Selector, StepCommand, Targets, Which};
+use crate::scenario::{Change, Groups, Links, MessageTarget, Pattern, Selector, StepCommand, Targets};
 
 /// The key and the value of each command. No value has this type: serde reads and writes a [`StepCommand`] by it, and the
 /// compiler checks that both have the same variants.
@@ -29,10 +29,10 @@ enum Syntax {
     AnswerTwice(Targets),
     Cut(#[serde(with = "forms::links")] Links),
     Mend(#[serde(with = "forms::links")] Links),
-    Hold(#[serde(with = "forms::which")] Which),
-    Drop(#[serde(with = "forms::which")] Which),
-    Deliver(#[serde(with = "forms::which")] Which),
-    Duplicate(#[serde(with = "forms::which")] Which),
+    Hold(#[serde(with = "forms::which")] MessageTarget),
+    Drop(#[serde(with = "forms::which")] MessageTarget),
+    Deliver(#[serde(with = "forms::which")] MessageTarget),
+    Duplicate(#[serde(with = "forms::which")] MessageTarget),
     #[serde(rename = "members")]
     Reconfigure {
         #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
@@ -180,7 +180,7 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
         StepCommand::Reconfigure { change, .. } if *change == Change::default() => {
             Err(value.error("members needs one of add, promote, demote, remove and observe, as add = \"n4\""))
         }
-        StepCommand::Duplicate(Which::Pattern(Pattern { lasting: Some(_), .. })) => {
+        StepCommand::Duplicate(MessageTarget::Pattern(Pattern { lasting: Some(_), .. })) => {
             Err(value.error("a lasting duplicate would double its own copies; use duplication = 0.1 instead"))
         }
         StepCommand::Byzantine { nodes, tricks, against } => liar::check_victims(value, nodes, tricks, against),

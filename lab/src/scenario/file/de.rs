@@ -139,7 +139,11 @@ impl<'a> Variant<'a> {
         }
         match value.table(value.name, variants)?.present(variants)[..] {
             [one] => Ok(Self(one.name, one)),
-            _ => Err(value.error(&format!("{} needs exactly one of these keys: {}", value.name, variants.join(", ")))),
+            _ => Err(value.shape_error(&format!(
+                "{} needs exactly one of these keys: {}",
+                value.name,
+                variants.join(", ")
+            ))),
         }
     }
 }

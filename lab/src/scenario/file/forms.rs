@@ -16,9 +16,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::ser::{line, list, quote};
 use super::value::{self, Value};
 use super::write;
-use crate::scenario::sentence::role_name;
 use crate::scenario::units::{print_ppm, read_span};
-use crate::scenario::{Bound, Commit, Comparison, Groups, Links, Selector, Targets, Which, properties, vocabulary};
+use crate::scenario::{
+    Bound, Commit, Comparison, Groups, Links, MessageTarget, Selector, Targets, properties, vocabulary,
+};
 
 /// No convicted node, or no vote.
 pub(crate) const NOBODY: &str = "nobody";
@@ -140,7 +141,7 @@ form!(client, Option<ClientId>, |from| Ok(Some(ClientId(number(from, "client")?)
     line(&client.map(Selector::Client))
 });
 form!(role, Role, |from| Role::deserialize((number(from, "role")? as u32).into_deserializer()), |role| {
-    quote(role_name(*role))
+    quote(role.name())
 });
 form!(
     property,
@@ -174,14 +175,14 @@ form!(
 );
 form!(
     which,
-    Which,
+    MessageTarget,
     |from| Ok(match checked(from, "or number")? {
-        Checked::Number(id) => Which::Id(id),
-        Checked::Value(pattern) => Which::Pattern(pattern),
+        Checked::Number(id) => MessageTarget::Id(id),
+        Checked::Value(pattern) => MessageTarget::Pattern(pattern),
     }),
     |which| match which {
-        Which::Id(id) => line(id),
-        Which::Pattern(pattern) => line(pattern),
+        MessageTarget::Id(id) => line(id),
+        MessageTarget::Pattern(pattern) => line(pattern),
     }
 );
 form!(groups, Groups, |from| read(from, "groups").map(Groups::Listed), |groups| match groups {

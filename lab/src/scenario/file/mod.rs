@@ -12,6 +12,7 @@
 
 mod command;
 mod de;
+mod examples;
 pub(super) mod forms;
 mod liar;
 mod names;

@@ -99,7 +99,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     }
     scenario.own.retain(|own| *own != NodeSetup::of(own.node));
     let mut clients = Vec::new();
-    for value in document.tables("client")? {
+    for value in (Value { names, ..document }).tables("client")? {
         clients.push(client(value.table("a client", &CLIENT)?, &clients)?);
     }
     if !clients.is_empty() {
@@ -238,7 +238,7 @@ fn log(value: Value<'_>) -> Result<Vec<Term>> {
     let text = value.text().map_err(|_| value.expected("the terms of a log's entries, as \"1 1 2\""))?;
     let term = |word: &str| {
         let term = word.parse().ok().filter(|term| (1..=Term::MAX.0).contains(term)).map(Term);
-        let refuse = || format!("\"{word}\" is no term: a log is given by the terms of its entries, as \"1 1 2\"");
+        let refuse = || format!("\"{word}\" is not a term: a log is given by the terms of its entries, as \"1 1 2\"");
         term.ok_or_else(|| value.error(&refuse()))
     };
     text.split_whitespace().map(term).collect()
@@ -268,11 +268,12 @@ fn node(value: Value<'_>, own: &mut NodeSetup, common: &Settings) -> Result<()> 
 fn candidate(value: Value<'_>) -> Result<NodeId> {
     let word = value.text()?;
     let node = word.parse().ok().filter(|node| value.names.nodes.contains(node));
-    node.ok_or_else(|| value.error(&format!("\"{word}\" is none of the nodes of this scenario")))
+    node.ok_or_else(|| value.error(&format!("\"{word}\" is not a node of this scenario")))
 }
 
 fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
     let mut client = ClientSetup::by_hand(ClientId(others.iter().map(|other| other.id.0).max().unwrap_or(0) + 1));
+    let protocol = table.names.protocol;
     for value in table.present(&CLIENT) {
         match (value.name, &mut client.workload) {
             ("id", _) => match Selector::named(value.text()?) {
@@ -291,6 +292,9 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 workload.reads = (index > 0).then(|| ReadHow::deserialize(value)).transpose()?;
             }
             ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
+                (0 | 2, _) if !protocol.supports(Feature::EarlyAnswers) => {
+                    return Err(value.error(&format!("{} has no early answers: remove this line", protocol.name())));
+                }
                 (0, Some(workload)) => workload.mixed = true,
                 (0, None) => return Err(value.error("\"mixed\" needs \"operations\"; a proposal can name its class")),
                 _ => client.class = Class::deserialize(value)?,

@@ -185,7 +185,7 @@ fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
         [who, "leads"] => names.node(who).map(Fact::Leader),
         [who, "is", "in", "term" | "view", number] => {
             let term = number.parse().ok().filter(|term| *term <= Term::MAX.0);
-            let term = term.ok_or_else(|| format!("\"{number}\" is no term"))?;
+            let term = term.ok_or_else(|| format!("\"{number}\" is not a term"))?;
             Ok(Fact::Term(Comparison { node: vec![names.node(who)?], is: Bound::Exactly(term) }))
         }
         [who, "is", role] | [who, "is", "a" | "an", role] => {

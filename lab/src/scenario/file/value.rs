@@ -8,6 +8,7 @@ use quorumscope_core::types::{NodeId, Span};
 use toml::Spanned;
 use toml::de::DeValue;
 
+use super::examples::with_example;
 use super::names::Names;
 use crate::scenario::{MAX_NODES, units};
 use crate::sim::MAX_RATE_PPM;
@@ -47,6 +48,11 @@ impl<'a> Value<'a> {
         Error { at: Some(self.tree.span().start), message }
     }
 
+    /// An error about a table's shape, with an example.
+    pub(super) fn shape_error(self, message: &str) -> Error {
+        self.error(&with_example(self.name, message))
+    }
+
     /// An error at one key of this table, or at the table if it lacks the key.
     pub(super) fn error_at(self, key: &str, message: &str) -> Error {
         Error { at: Some(self.get(key).unwrap_or(self).tree.span().start), message: message.into() }
@@ -60,7 +66,7 @@ impl<'a> Value<'a> {
     pub(super) fn locate(self, error: Error) -> Error {
         match error.at {
             Some(_) => error,
-            None if self.toml().is_table() => self.error(&format!("{} {error}", self.name)),
+            None if self.toml().is_table() => self.shape_error(&format!("{} {error}", self.name)),
             None => self.error(&error.message),
         }
     }
@@ -78,7 +84,9 @@ impl<'a> Value<'a> {
 
     /// The values of a table.
     pub(super) fn entries(self) -> Result<Vec<Self>> {
-        let table = self.toml().as_table().ok_or_else(|| self.expected("a table"))?;
+        let Some(table) = self.toml().as_table() else {
+            return Err(self.shape_error(&format!("expected a table, found {}", self.toml().type_str())));
+        };
         Ok(table.keys().filter_map(|key| self.get(key.get_ref())).collect())
     }
 

@@ -10,7 +10,7 @@ use super::ser::{entries, line, list, quote, table};
 use super::setup::DEFAULT_THINK;
 use super::steps::ANY;
 use crate::protocols::{Field, ProtocolName, Settings};
-use crate::scenario::sentence::{role_name, wait_text};
+use crate::scenario::sentence::wait_text;
 use crate::scenario::units::{print_ppm, print_span};
 use crate::scenario::{Bound, Comparison, Expect, Fact, Scenario, Selector, Step, Trigger, When};
 use crate::sim::{Between, ClientSetup, Network, TRUE_RATE_PPM};
@@ -187,11 +187,14 @@ pub(crate) fn expect_text(expect: &Expect) -> String {
 /// A step in one line, for reports.
 pub(crate) fn step_text(step: &Step) -> String {
     let when = step.wait.as_ref().map_or_else(|| format!("at {}", print_span(Span(step.at.0))), wait_text);
-    match body(step) {
-        Some(body) => format!("{when}: {body}"),
-        None if step.bind.is_empty() => when,
-        None => format!("{when}: bind"),
+    match action_text(step) {
+        Some(action) => format!("{when}: {action}"),
+        None => when,
     }
+}
+
+pub(crate) fn action_text(step: &Step) -> Option<String> {
+    body(step).or_else(|| (!step.bind.is_empty()).then(|| "bind".into()))
 }
 
 fn body(step: &Step) -> Option<String> {
@@ -229,7 +232,7 @@ fn phrase(facts: &[Fact]) -> Option<String> {
         [Fact::Leaders(0)] => "no node leads".into(),
         [Fact::Leaders(1)] => "a node leads".into(),
         [Fact::Leader(node)] => format!("{} leads", word(core::slice::from_ref(node))?),
-        [Fact::Role { node, is }] => format!("{} is {}", word(node)?, role_name(*is)),
+        [Fact::Role { node, is }] => format!("{} is {}", word(node)?, is.name()),
         [Fact::Term(Comparison { node, is: Bound::Exactly(term) })] => format!("{} is in term {term}", word(node)?),
         _ => return None,
     })

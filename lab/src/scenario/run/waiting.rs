@@ -1,11 +1,8 @@
 //! When does a step that waits for something take place?
 //!
-//! Such a step belongs to the one before it in the list and begins to wait once
-//! that one has taken place, or at its own time where it stands by itself. What
-//! it waits for is looked for after everything that happens, in the state of the
-//! world and among the messages that passed, never in notes. It takes place at
-//! that very instant, or so long after it as it says, before all else that
-//! happens then. Steps with a time are not held up by steps that wait.
+//! A step starts to wait after the previous step, or at its own time if it has one. The run checks its condition after
+//! every event, against states and messages but never notes. The step runs at that instant, or after its delay, before
+//! any other event. Waiting steps do not delay timed steps.
 
 use quorumscope_core::types::Time;
 
@@ -15,7 +12,7 @@ use crate::scenario::document::{Step, Trigger, Wait};
 use crate::scenario::facts::Scene;
 use crate::scenario::sentence;
 use crate::scenario::units::print_span;
-use crate::sim::Passing;
+use crate::sim::MessageEvent;
 
 /// A step that waits.
 #[derive(Clone)]
@@ -155,7 +152,7 @@ impl Run {
 }
 
 /// Whether that has happened which a step waits for.
-fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[Passing]) -> bool {
+fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[MessageEvent]) -> bool {
     match &wait.trigger {
         None => true,
         Some(Trigger::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),

@@ -1,8 +1,7 @@
 //! What may a person or an operator ask a node for?
 //!
-//! Proposals and reads by hand go through a client; changes of members, edges,
-//! transfers and snapshots go to a node itself, which may say no. What nodes
-//! suffer is in `node`.
+//! Proposals and reads go through a client. Membership changes, subscriptions, transfers and snapshots go directly to a
+//! node, which may refuse them.
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::Class;

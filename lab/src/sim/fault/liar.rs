@@ -1,9 +1,7 @@
 //! How does a node begin to lie?
 //!
-//! Several that are named together work together: they have each other's keys,
-//! and deceive the same others. A node that lies once lies for good, also after a
-//! restart: nobody could tell when it became honest again. Twins may change sides: their two copies
-//! live on, and each talks to others from then on.
+//! Nodes named in one command collude: they share keys and victims. A liar stays Byzantine for the rest of the run,
+//! even after a restart. A later command can change the sides of a twin's copies.
 
 use std::sync::Arc;
 
@@ -41,7 +39,9 @@ impl<P: Subject> World<P> {
             self.known(*node)?;
         }
         if let Some(victim) = against.iter().find(|victim| !self.is_victim(&liars, **victim)) {
-            return Err(CommandError::Value(format!("{victim} cannot be lied to: it is no honest part of this run")));
+            return Err(CommandError::Value(format!(
+                "{victim} cannot be lied to: it is not an honest node or client of this run"
+            )));
         }
         let nodes: Vec<NodeId> = self.nodes.iter().map(|node| node.id).filter(|node| !liars.contains(node)).collect();
         let missed = |victim: &Endpoint| misses(&tricks, &victim.to_string(), matches!(victim, Endpoint::Client(_)));

@@ -1,8 +1,7 @@
 //! What can be done to links, and to messages on their way?
 //!
-//! Cuts and partitions stop what is sent from here on; a message that is on its
-//! way is held, dropped, delivered or doubled by itself. What chance does to
-//! messages is in `transit`.
+//! Cuts and partitions affect messages sent afterwards. Separate commands hold, drop, deliver or duplicate a message in
+//! flight. `transit` applies random faults.
 
 use quorumscope_core::record::{Body, Command, DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};

@@ -165,7 +165,7 @@ pub(crate) fn heard_of(by: &[NodeId]) -> impl Fn(&NodeId) -> Mark {
 /// Boxes that follow each other, as far as any running replica knows them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tree {
-    /// By view; a box stands after the one that it follows.
+    /// Sorted by view, parents first.
     pub blocks: Vec<Block>,
 }
 

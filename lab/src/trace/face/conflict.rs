@@ -40,8 +40,8 @@ impl Conflict {
     }
 }
 
-/// The first place at which honest nodes disagree for good; where only the times of entries differ, a later one at
-/// which the commands do says more.
+/// The first index at which honest nodes committed different entries. Prefers a later difference in commands to one in
+/// log time only.
 #[must_use]
 pub fn conflict(view: &View) -> Option<Conflict> {
     let honest = || view.nodes.iter().filter(|(_, node)| !node.lies);

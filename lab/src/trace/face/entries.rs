@@ -1,7 +1,7 @@
 //! How does an entry of a log look?
 //!
-//! A label for its cell and the whole of it in words, read from its payload as
-//! far as that can be read. What became of it for its client is in `outcomes`.
+//! Each entry gets a short label and a full description, decoded from its payload. `outcomes` describes the client's
+//! result.
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::AnyCommand;
@@ -80,7 +80,7 @@ fn command(entry: &Entry) -> EntryFace {
     let unreadable = |count: usize| EntryFace {
         class: EntryClass::Command,
         label: text!("{count} B", count),
-        text: text!("{count} bytes of {client} that are no known operation", count, client),
+        text: text!("{count} bytes of {client} that are not a known operation", count, client),
     };
     if change::is_marked(&entry.payload) {
         let text =

@@ -29,7 +29,7 @@ pub use entries::{EntryClass, EntryFace, entry};
 pub use kinds::{Look, MessageFace, MessageKind, Shape, Sign};
 pub use messages::{legend, message};
 pub use nodes::{
-    Liars, Ring, RoleFace, liars, marked, members, part_words, picked, role, role_words, standing, term, timer_words,
+    Liars, Ring, RoleFace, liars, marked, members, part_words, picked, role, short_role, standing, term, timer_words,
     tricks, victims,
 };
 pub use outcomes::{OutcomeFace, is_refusal, operation, outcome};

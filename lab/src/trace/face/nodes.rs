@@ -1,7 +1,6 @@
 //! How does a node look, and what is it called?
 //!
-//! Its role and whether it runs become a stroke and a word, its part in the
-//! cluster another word. What its part is, is found in `members` of the trace.
+//! Role and liveness determine the ring and the label. Membership, from `members`, adds to the label.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::Byzantine;
@@ -54,20 +53,6 @@ impl RoleFace {
     }
 }
 
-/// What a role is called.
-#[must_use]
-pub fn role_words(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-        Role::Learner => "learner",
-        Role::Observer => "observer",
-        Role::Edge => "edge",
-    }
-}
-
 /// A node in this role and state.
 #[must_use]
 pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace {
@@ -106,6 +91,19 @@ pub fn standing(look: RoleFace, part: Part) -> String {
         (Ring::Crowned, Part::Spare) => text!("{role}, leaving", role = look.words),
         // A removed node may not know it yet.
         (Ring::Plain | Ring::Dashed, Part::Spare) => text!("{role}, not a member", role = look.words),
+    }
+}
+
+/// A node's role for narrow places: [`standing`] without the remark that it has no vote.
+#[must_use]
+pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
+    let look = view.role_face(node);
+    match (look.ring, view.part(id)) {
+        (Ring::Small, Part::StandsBy) => "stands by".into(),
+        (Ring::Small, Part::Retired) => "retired".into(),
+        (_, Part::StandsBy) => look.words.into(),
+        (Ring::Small, part) if view.has_no_say(node) => standing(RoleFace { words: "new disk", ..look }, part),
+        (_, part) => standing(look, part),
     }
 }
 
@@ -194,7 +192,7 @@ pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
 pub struct Liars {
     /// Those who lie.
     pub nodes: Vec<NodeId>,
-    /// Whether they are more than the protocol bears: it promises nothing then.
+    /// Whether they exceed f, which voids the protocol's guarantees.
     pub too_many: bool,
     /// All of that, as a sentence.
     pub words: String,

@@ -1,8 +1,7 @@
 //! What is a vote for?
 //!
-//! Votes travel for several places at once, and where a leader lies, for
-//! different things at one place. Each is drawn with its place, and with a letter
-//! where it matters: two votes that differ in either are no disagreement.
+//! Each vote shows its sequence number. If a leader proposed several batches for that number, the vote also shows the
+//! batch's letter.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::Term;
@@ -60,7 +59,7 @@ impl Subjects {
         Self(all)
     }
 
-    /// What stands beside a vote: its place, and which of the things at that place it is for, where there are more.
+    /// A vote's label: its sequence number, and a letter if there are conflicting batches.
     #[must_use]
     pub fn tag(&self, face: &MessageFace) -> Option<String> {
         let subject = face.subject?;

@@ -5,7 +5,7 @@ use crate::view::{NodeView, View};
 /// So many steps lead from no threat to the worst one.
 pub const STEPS: u8 = 4;
 
-/// How threatened a replica feels.
+/// A replica's threat level, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ThreatFace {
     /// From 0 up to [`STEPS`].

@@ -31,7 +31,7 @@ fn no_sentence_shows_a_term_that_counts_over_instances() {
     for record in (0..timeline.len()).filter_map(|at| timeline.record(at)) {
         let explanation = explain(record, ProtocolName::Hybrid, lookup);
         let values = explanation.values.iter().map(|(_, value)| value.as_str());
-        let line = narrate::line(record, lookup);
+        let line = narrate::line(record, ProtocolName::Hybrid, lookup);
         let lines = line.iter().map(|line| line.text.as_str());
         for text in values.chain(lines).chain([explanation.sentence.as_str()]) {
             assert!(!shows_a_raw_term(text), "{text}");

@@ -7,7 +7,7 @@
 //! Questions that a person asks of a node or an entry are in [`role`], [`leader`] and [`committed`].
 //! Access is a closure, so that a timeline, a live source and a file serve alike.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::Record;
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
 use crate::protocols::ProtocolName;
@@ -95,19 +95,6 @@ pub struct Rounds {
     pub proven: Option<(u64, Time)>,
 }
 
-/// Why `message` (named by the record that sent it) was lost.
-#[must_use]
-pub fn why_lost<'a>(
-    mut newest_first: impl Iterator<Item = &'a Record>,
-    lookup: impl Fn(RecordId) -> Option<&'a Record>,
-    protocol: ProtocolName,
-    message: RecordId,
-) -> Option<Answer> {
-    let record =
-        newest_first.find(|record| matches!(record.body, Body::Dropped { message: lost, .. } if lost == message))?;
-    Some(Answer { record: record.id, explanation: explain(record, protocol, lookup) })
-}
-
 /// What `record` says in a run of `protocol`. `lookup` finds the sending of messages that it names.
 #[must_use]
 pub fn explain<'a>(
@@ -148,6 +135,7 @@ mod tests {
     use quorumscope_core::event::Refusal;
     use quorumscope_core::protocols::raft::{Event, Message, RequestVote};
     use quorumscope_core::record::AnyMessage;
+    use quorumscope_core::record::Body;
     use quorumscope_core::types::{LogIndex, Mono, Term};
 
     fn record(sequence: u64, cause: Option<u64>, node: u32, body: Body) -> Record {

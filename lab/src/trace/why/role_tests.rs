@@ -111,7 +111,7 @@ fn whoever_has_no_vote_is_what_the_first_such_configuration_made_of_it() {
     assert!(sentence.starts_with("n4 acts on the configuration at index 5, in which it holds a part of the state: "));
     let (made_so, sentence) = answered(&records[..2], &view_with(4, &spare), 4).expect("it is told");
     assert_eq!(made_so, 1);
-    assert!(sentence.starts_with("n4 acts on the configuration that it started with, in which it is no member: "));
+    assert!(sentence.starts_with("n4 acts on the configuration that it started with, in which it is not a member: "));
     let voter = Membership { voters: vec![NodeId(1), NodeId(4)], ..Membership::default() };
     assert_eq!(asked(&records, &view_with(4, &voter), 4), Some(6), "with a vote, what it noted itself tells");
     records.push(record(7, 4, Body::Crashed { survived: None }));
@@ -273,7 +273,8 @@ fn a_view_is_called_a_view_and_not_a_term() {
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
-            let line = crate::trace::narrate::line(record, lookup).map(|line| line.text).unwrap_or_default();
+            let line =
+                crate::trace::narrate::line(record, view.runs(), lookup).map(|line| line.text).unwrap_or_default();
             for said in [explain(record, view.runs(), lookup).sentence, line] {
                 assert!(!said.contains(" term "), "{said}");
             }

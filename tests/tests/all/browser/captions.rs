@@ -298,7 +298,7 @@ async fn choose_victims(page: &Page, server: &Server) {
     page.click("lie-withhold").await;
     page.wait_for("return document.querySelector('[data-testid=lies]') !== null").await;
     let lies = text(page, "[data-testid=lies]").await;
-    assert!(lies.contains("It picks out n3, n4."), "{lies}");
+    assert!(lies.contains("It targets n3, n4."), "{lies}");
     assert!(
         page.read::<bool>("return document.querySelector('[data-victims=delay]') === null").await,
         "it is done to all"

@@ -31,7 +31,7 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
     let spare = named(page, "[data-node=n5]").await;
     assert!(spare.starts_with("n5, stands by, no vote"), "{spare}");
     let hint = text(page, "[data-testid=hint]").await;
-    assert!(hint.contains("n4 is down") && hint.contains("n5 in the place of n4"), "{hint}");
+    assert!(hint.contains("n4 is down") && hint.contains("replace n4 with n5"), "{hint}");
     // It lies ahead: the run may not be known so far yet.
     page.wait_for("return document.querySelector('[data-testid=mark-epoch]') !== null").await;
     picture("1-before").await;
@@ -244,7 +244,7 @@ fn a_vote_is_given_and_a_node_is_made_to_lie_by_the_keyboard_alone() {
         )
         .await;
         let lies = text(page, "[data-testid=lies]").await;
-        assert!(!lies.contains("picks out"), "it is silent to all: {lies}");
+        assert!(!lies.contains("It targets"), "it is silent to all: {lies}");
     });
 }
 
@@ -258,7 +258,7 @@ fn the_inspector_says_how_a_node_lies_and_since_when() {
         page.wait_for("return document.querySelector('[data-testid=lies]') !== null").await;
         let lies = text(page, "[data-testid=lies]").await;
         assert!(lies.starts_with("since 1000.0 ms, and for good"), "{lies}");
-        assert!(lies.contains("twins: two copies under one key") && lies.contains("It picks out n4."), "{lies}");
+        assert!(lies.contains("twins: two copies under one key") && lies.contains("It targets n4."), "{lies}");
         page.screenshot("wide-dark-voters-lies").await;
         go_to(page, 9.0).await;
         let standing = named(page, "[data-node=n1]").await;

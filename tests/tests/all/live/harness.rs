@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft::{AllOn, Config};
-use quorumscope_core::record::{Command, Record, Role as Standing, Verdict};
+use quorumscope_core::record::{Command, Record, Role as NodeRole, Verdict};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Cluster, Frame, Hello, Problem, Role};
 use quorumscope_lab::view::{Liveness, View};
@@ -217,7 +217,7 @@ impl Watcher {
     /// The running leader of the highest term, where all that run know it.
     pub fn leader(view: &View) -> Option<NodeId> {
         let up = || view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
-        let leading = up().filter(|(_, node)| node.status.role == Standing::Leader);
+        let leading = up().filter(|(_, node)| node.status.role == NodeRole::Leader);
         let (leader, _) = leading.max_by_key(|(_, node)| node.status.term)?;
         up().all(|(_, node)| node.status.leader == Some(*leader)).then_some(*leader)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::OperatorAnswer;
 use quorumscope_core::protocols::raft::{AllOn, Config};
-use quorumscope_core::record::Role as Standing;
+use quorumscope_core::record::Role as NodeRole;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
 use quorumscope_node::{Address, Clock, MemoryStore, Node, NodeSettings};
@@ -35,7 +35,7 @@ async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
             let Some(report) = node.report().await else { continue };
             let follows = |other: &quorumscope_core::record::Progress| other.matched >= report.status.commit;
             // All follow, so that whoever takes over is not behind.
-            if report.status.role == Standing::Leader
+            if report.status.role == NodeRole::Leader
                 && report.status.commit.0 > 0
                 && report.status.progress.iter().filter(|other| follows(other)).count() == followers
             {

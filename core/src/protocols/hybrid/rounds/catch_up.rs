@@ -1,10 +1,8 @@
 //! How does a replica get what it has missed?
 //!
-//! A waiting replica reports its progress, now and then; its peers
-//! answer with what is missing there: how the term began, committed links with
-//! their proof, the leader's history, the proof of a checkpoint. All that counts
-//! in an answer proves itself, so anybody may give it. Each peer is answered
-//! once in half a retransmission interval.
+//! A waiting replica reports its progress, now and then; its peers answer with what is missing there: how the term
+//! began, committed links with their proof, the leader's history, the proof of a checkpoint. Answers carry their own
+//! proofs, so any peer may send them. Each peer is answered once in half a retransmission interval.
 
 use std::sync::Arc;
 
@@ -31,7 +29,7 @@ impl<R: Rules> Rounds<R> {
         !self.active || !self.rooted || behind || unfinished || self.wished > self.term
     }
 
-    /// Says where it stands, and all that others may have missed of it.
+    /// Reports its progress, and resends messages that peers may have missed.
     pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
         if self.waits() {
             out.note(|| Event::AskedForMissing { committed: self.committed }.into());

@@ -1,8 +1,7 @@
 //! The hash chain of batches.
 //!
-//! A row after a base whose hash is known. What is truncated and was
-//! acknowledged is kept aside by hash: it may have been prepared where this
-//! replica has not heard of it, and then a later leader needs its body.
+//! The chain starts after a base with a known hash. The replica keeps acknowledged links by hash after it truncates
+//! them. They may be prepared elsewhere, and then a later leader needs their bodies.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

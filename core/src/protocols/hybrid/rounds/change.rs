@@ -1,19 +1,13 @@
 //! How do the two rounds end an epoch, and begin one?
 //!
-//! **The end.** The first link in the history that holds a change of voters which
-//! makes sense is the last one that is executed, in a commit or in the
-//! conclusion of a history that was stopped. What is ordered behind it is void:
-//! the history goes on, so that proofs of it stay what they are, and nothing of
-//! that becomes an entry. Its requests wait for the next epoch. The state there is
-//! made whatever the interval, with the new members, and is no checkpoint of this
-//! instance. Which link it is can be read from the links, so nothing is written.
-//! A node that is there votes and acknowledges on, so that others get there; it
-//! proposes nothing and loses no patience.
+//! **The end.** Execution stops after the first link with a valid change of voters, whether a commit or a stop decision
+//! reaches it. Later links stay in the history, so their certificates remain valid, but they produce no entries. Their
+//! requests wait for the next epoch. The replica always snapshots the final state, with the new members. That snapshot
+//! is not a checkpoint of this instance. The links show where the end is, so the replica stores no marker. It keeps
+//! voting and acknowledging to help the others, but neither proposes nor times out.
 //!
-//! **When one is proposed.** Not while its replica feels threatened: then a change
-//! waits in the pool, and does not run the timer. A change that waits too long for
-//! a leader that is threatened costs that one its term, and is no sign of a
-//! threat by itself.
+//! **Under threat**, a change waits in the pool and does not start the timer. If a threatened leader delays it too
+//! long, the leader loses its term. That alone does not raise the threat level.
 //!
 //! **The beginning.** The state that the epoch begins with is its stable checkpoint.
 //! A node that lacks it acknowledges nothing, and fetches it from those who have

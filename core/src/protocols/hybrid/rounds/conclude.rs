@@ -1,9 +1,7 @@
 //! How does a stopped instance end for a replica?
 //!
-//! It is decided which history goes on. The replica executes it without a commit
-//! certificate: the decision replaces it. What it lacks it fetches by
-//! hash, as at the beginning of a term. Then another protocol takes over, and
-//! this one answers those alone who lack a part of its history.
+//! The opening decides the final history. The replica executes it without a commit certificate, and fetches missing
+//! links by hash. Then PBFT takes over, and this instance only serves its history to lagging peers.
 
 use std::sync::Arc;
 

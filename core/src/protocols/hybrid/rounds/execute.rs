@@ -1,9 +1,8 @@
 //! Execution of committed batches.
 //!
-//! Its batches become entries of the log, in order; they are applied once they
-//! are durable, up to the next checkpoint, and each request is answered under
-//! this replica's signature with the chain hash of its link. A client believes
-//! f+1 that agree: each was sent after applying on a commit certificate.
+//! Committed batches become entries of the log, in order; they are applied once they are durable, up to the next
+//! checkpoint, and each request is answered under this replica's signature with the chain hash of its link. A client
+//! waits for f+1 matching replies: each was sent after applying on a commit certificate.
 
 use super::event::Event;
 use super::{Effects, Rounds};

@@ -1,8 +1,8 @@
 //! Durable state.
 //!
-//! Its term and how that began, what it has acknowledged, its highest prepare
-//! certificate, what is committed, and the links after its stable checkpoint.
-//! Each is durable before anybody hears of it. A write carries what has changed.
+//! A replica stores its term and the proof of it, its acknowledgements, its highest prepare certificate, its commit
+//! point, and the links after its stable checkpoint. It stores each before it sends a message that depends on it. A
+//! write carries only the changes.
 
 use std::sync::Arc;
 

@@ -262,7 +262,7 @@ pub struct Decided {
     pub committed: Arc<Committed>,
 }
 
-/// What a replica says.
+/// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Requests of clients for the leader.

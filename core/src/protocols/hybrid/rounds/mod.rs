@@ -5,12 +5,9 @@
 //! (docs/hybrid.md, 1 and 2). `replicate` has the two rounds and why one is
 //! not enough; `terms` the change of the leader.
 //!
-//! It is no instance of `raft`: there nothing is signed, entries have no chain
-//! hash, one round commits, a follower's log may lose what it acknowledged, and
-//! reads, leases, transfers and relaxed commands rest on believing a leader. What
-//! is left once these are taken away are an append and a term. What it shares is
-//! shared with `pbft` and `hotstuff`: signed bundles in batches, the pool, log
-//! time, replies, checkpoints and the transfer of state.
+//! This module does not reuse `raft`. Raft signs nothing, has no hash chain, commits in one round and trusts its
+//! leader. Little would remain without these. It shares batches, the request pool, log time, replies, checkpoints and
+//! state transfer with `pbft` and `hotstuff`.
 //!
 //! Where this implementation makes a choice:
 //! * a place in the history is a batch, so an acknowledgement is one signature a

@@ -1,8 +1,7 @@
 //! Recovery after a restart.
 //!
-//! With what its store holds: all that it has promised is there. Wishes are no
-//! promises and are forgotten; acknowledgements of others come again with the
-//! next append.
+//! The store holds every promise of the replica. Wishes are not promises, and a restart drops them. Peers send their
+//! acknowledgements again after the next append.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

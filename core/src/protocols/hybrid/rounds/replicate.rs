@@ -1,10 +1,9 @@
 //! Replication under a correct leader.
 //!
-//! Two pipelined rounds. The leader appends a link and says that it has it;
-//! followers acknowledge the history to the leader. Acknowledgements of a
-//! quorum are a *prepare certificate*: it goes out with the next append, and
-//! a node that holds it durably names it in its next acknowledgement. A quorum that
-//! names one makes the *commit certificate*, and only on that anybody applies.
+//! Two pipelined rounds. The leader appends a link and says that it has it; followers acknowledge the history to the
+//! leader. Acknowledgements of a quorum are a *prepare certificate*: it goes out with the next append, and a node that
+//! holds it durably names it in its next acknowledgement. A quorum that names one makes the *commit certificate*, and
+//! replicas apply only after that.
 //!
 //! One round is not enough. With n = 4 a leader that lies sends A to one
 //! follower and B to two, and B is acknowledged by three; were it committed

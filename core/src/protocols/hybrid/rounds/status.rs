@@ -1,7 +1,6 @@
 //! A replica's observable status in the two rounds.
 //!
-//! A projection, without influence. What is shown of each place in its history is
-//! how far it has come: the first round, the second one, the log.
+//! The status shows the progress of each sequence number: first round, second round, or executed.
 
 use std::sync::Arc;
 
@@ -15,7 +14,7 @@ use crate::protocol::{Role, Timer};
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
-/// So many places of its history are shown at the most, the newest: what is older is committed, or hopeless.
+/// The status shows at most this many of the newest sequence numbers.
 const SHOWN: usize = 16;
 
 /// One place in its history.

@@ -1,9 +1,7 @@
 //! Stop statements.
 //!
-//! From the moment at which it decides to stop it acknowledges, votes and leads
-//! no more, also after a restart: what it says it holds is all that it will ever
-//! have helped to commit. It goes on to answer those who ask for links and
-//! states, and to apply what is committed.
+//! A stopped replica never acknowledges, votes or leads in this instance again, even after a restart. Its statement
+//! therefore covers every commit that it took part in. It still serves links and states, and applies committed entries.
 
 use std::sync::Arc;
 

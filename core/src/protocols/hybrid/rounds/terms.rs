@@ -1,20 +1,14 @@
 //! Term changes.
 //!
-//! A replica whose oldest request waits too long *wishes* for the next term. A
-//! wish is no vote: its replica goes on acknowledging. With wishes of f+1 for a
-//! term or above, one of them honest, a node that sees them adopts it, passes them
-//! on, acknowledges nothing in older terms any more, and gives its one vote with
-//! its highest prepare certificate. A quorum of votes is the new leader's first
-//! message; the highest certificate among them is where its history goes on.
-//! What may be committed anywhere is named by a quorum, so one honest voter of
-//! any other quorum shows it, or a higher one that continues it.
+//! A replica whose oldest request times out *wishes* for the next term, and keeps acknowledging. A replica adopts a
+//! term when it sees f+1 wishes for that term or higher. It forwards them, stops acknowledging in older terms, and
+//! votes once, with its highest prepare certificate. The new leader's first message carries a quorum of votes, and its
+//! history continues from their highest certificate. A quorum has named every committed batch, so an honest voter shows
+//! its certificate or a higher one that extends it.
 //!
-//! **Who leads** is decided by turns, as in PBFT: votes go to the one whose turn
-//! the term is. Nobody asks for votes, so nobody can be faster than all others
-//! at that, and no vote is split: after f+1 terms an honest one has led. The turn
-//! of one that is convicted is the next one's. Who takes whom for the leader is
-//! no matter of safety, for nobody acknowledges two histories in a term: while a
-//! conviction is known to some alone, the convicted one's terms lead nowhere.
+//! **Leaders rotate** by term, as in PBFT. Votes therefore never split, and one of any f+1 terms has an honest leader.
+//! The rotation skips convicted replicas. Disagreement about a conviction can waste a term. It cannot break safety,
+//! because no honest replica acknowledges two histories in one term.
 
 use std::sync::Arc;
 
@@ -273,7 +267,7 @@ impl<R: Rules> Rounds<R> {
         path.first().is_some_and(|first| self.chain.hash_at(self.committed) == Some(first.previous()))
     }
 
-    /// Puts these links, which continue what is committed, in the place of whatever else is there.
+    /// Replaces the uncommitted history with these links.
     pub(super) fn go_on_with(&mut self, path: &[Arc<ChainLink>]) {
         let known = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
         let same = path.iter().take_while(known).count();

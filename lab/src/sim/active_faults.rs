@@ -9,12 +9,12 @@ use super::subject::Subject;
 use super::world::World;
 use crate::view::Liveness;
 
-/// The faults that stand at one moment of a run.
+/// The faults that are active at one moment of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct ActiveFaults {
     /// Directions of links that are cut.
     pub cut: u64,
-    /// Nodes that have crashed or are paused. Those that a broken invariant stopped are no fault of the run.
+    /// Crashed or paused nodes, excluding those that a broken invariant stopped.
     pub away: u64,
     /// Loss on all links, in parts per million.
     pub drop_ppm: u32,
@@ -26,8 +26,8 @@ pub struct Standing {
     pub disk: Span,
 }
 
-impl Standing {
-    /// Whether nothing stands here that does not stand in `other` too.
+impl ActiveFaults {
+    /// Whether `other` includes all these faults.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         let Self { cut, away, drop_ppm, duplicate_ppm, latency, disk } = *self;
@@ -41,11 +41,11 @@ impl Standing {
 }
 
 impl<P: Subject> World<P> {
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn active_faults(&self) -> ActiveFaults {
         let conditions = &self.links.conditions;
         let is_away = |liveness| matches!(liveness, Liveness::Crashed | Liveness::Paused);
         let between = conditions.between.iter().map(|pair| pair.latency.1);
-        Standing {
+        ActiveFaults {
             cut: self.links.cut.len() as u64,
             away: self.nodes.iter().filter(|node| is_away(node.liveness)).count() as u64,
             drop_ppm: conditions.drop_ppm,
