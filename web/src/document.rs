@@ -9,7 +9,7 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
 
-use crate::model::speed::Speed;
+use crate::model::speed::{Speed, latency};
 
 /// The end of a run that leaves time to go on by hand.
 const LONG: Time = Time(600_000_000);
@@ -77,10 +77,7 @@ impl Document {
 
     /// The speed at which a viewer can follow an election or a request.
     pub fn speed(&self) -> Speed {
-        let Some(Scenario { network, .. }) = self.parsed() else { return Speed::NORMAL };
-        let latencies = network.between.iter().map(|pair| pair.latency).chain([network.latency]);
-        let slowest = latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2;
-        Speed::suiting(slowest as f64)
+        self.parsed().map_or(Speed::NORMAL, |scenario| Speed::suiting(latency(scenario)))
     }
 
     /// The names that edges subscribe to, each once.

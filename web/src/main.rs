@@ -8,15 +8,15 @@ mod app;
 mod document;
 mod js;
 mod keys;
-mod lessons;
 mod link;
 mod model;
 mod parts;
-mod scenarios;
 mod scene;
 mod shared;
 mod source;
 mod words;
+
+use quorumscope_figure::{lessons, scenarios};
 
 /// Faster and smaller than the default allocator.
 #[cfg(target_family = "wasm")]

@@ -80,7 +80,7 @@ fn clippy() -> Result<()> {
 }
 
 fn clippy_wasm() -> Result<()> {
-    let crates = ["quorumscope-core", "quorumscope-lab", "quorumscope-wasm", "quorumscope-web"];
+    let crates = ["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-wasm", "quorumscope-web"];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
     command.args(crates.iter().flat_map(|name| ["-p", name])).args(["--", "-D", "warnings"]);
     place::run(&mut command)

@@ -11,14 +11,18 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 8] = [
+const ARROWS: [(&str, &[&str]); 9] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
-    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
     ("quorumscope-relay", &["quorumscope-core"]),
     ("quorumscope-node", &["quorumscope-core"]),
-    ("quorumscope", &["quorumscope-core", "quorumscope-lab", "quorumscope-node", "quorumscope-relay"]),
+    (
+        "quorumscope",
+        &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-node", "quorumscope-relay"],
+    ),
     ("xtask", &[]),
 ];
 

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::record::{Began, Body, Endpoint, Record};
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
+use quorumscope_core::record::{Began, Body, Record};
+use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::trace::why::committed::{Support, support};
@@ -306,11 +306,7 @@ impl Cursor {
             if let Body::Decided { index, term } = record.body {
                 recent.decided.push((index, term, at));
             }
-            if let Body::Dropped { message, reason } = record.body
-                && let Some((from, to)) = self.ends(message)
-            {
-                recent.losses.push(Loss { from, to, at, reason });
-            }
+            recent.losses.extend(Loss::of(record, &self.timeline));
         }
         if let Some((index, term, _)) = recent.decided.last() {
             let newest_first = (position.saturating_sub(RECENT_LIMIT)..position).rev();
@@ -318,17 +314,6 @@ impl Cursor {
             recent.support = support(records, &self.view, *index, *term);
         }
         recent
-    }
-
-    /// Between whom a message travels, by the record that sent it.
-    fn ends(&self, message: RecordId) -> Option<(Endpoint, Endpoint)> {
-        let record = self.timeline.find(message).and_then(|position| self.timeline.record(position))?;
-        match (&record.body, record.node) {
-            (Body::Sent { to, .. }, Some(from)) => Some((Endpoint::Node(from), Endpoint::Node(*to))),
-            (Body::Answered { client, .. }, Some(from)) => Some((Endpoint::Node(from), Endpoint::Client(*client))),
-            (Body::Asked { client, to, .. }, _) => Some((Endpoint::Client(*client), Endpoint::Node(*to))),
-            _ => None,
-        }
     }
 
     /// The first record of this kind of event that is known.

@@ -32,7 +32,7 @@ mod playing;
 mod reading;
 pub mod search;
 pub mod selection;
-pub mod speed;
+pub use quorumscope_figure::speed;
 #[cfg(test)]
 mod tests;
 

@@ -16,12 +16,6 @@ use crate::source::Request;
 pub(super) const AHEAD: Micros = 1_500_000.0;
 /// A run opens so long before its key moment, in milliseconds at the speed that suits it.
 pub(super) const BEFORE_MS: f64 = 900.0;
-/// Time passes as usual for so long after something that has a line, and before it, in milliseconds.
-const AROUND_MS: (f64, f64) = (1_400.0, 1_000.0);
-/// Silence shorter than this, in milliseconds at the speed of the run, is not worth a hurry.
-const SHORT_MS: f64 = 1_500.0;
-/// In silence time passes so much faster, and at this fraction of real time at least.
-const HURRY: (f64, f64) = (40.0, 0.4);
 /// So far ahead of the cursor the run is known at least, so that the end of a silence is.
 const FORESIGHT: Micros = 600_000.0;
 /// A frame that comes later than this was not late but asleep: time does not jump.
@@ -58,7 +52,7 @@ impl Model {
             let step = self.speed.span(elapsed);
             let silence = self.silence();
             self.hurries = silence.is_some();
-            let quick = (step * HURRY.0).max(elapsed * 1_000.0 * HURRY.1);
+            let quick = self.speed.hurried(elapsed);
             self.up_to_decision(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)))
         };
         self.cursor.advance(time, self.linger());
@@ -74,7 +68,6 @@ impl Model {
         if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
         }
-        let (after, before) = (self.speed.span(AROUND_MS.0), self.speed.span(AROUND_MS.1));
         let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
         let next = self.cursor.next_line();
         // Behind the last step nothing may ever happen again: there is nothing to hurry to.
@@ -82,9 +75,7 @@ impl Model {
         if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
             return None;
         }
-        let end = next - before;
-        let worth = if self.hurries { 0.0 } else { self.speed.span(SHORT_MS) };
-        (self.cursor.time >= told + after && end > self.cursor.time + worth).then_some(end)
+        self.speed.silence(self.cursor.time, (told, next), self.hurries)
     }
 
     /// Whether time passes quickly because nothing happens.

@@ -21,6 +21,7 @@ use crate::model::Action;
 use crate::model::selection::Selection;
 use crate::parts::emits;
 use crate::scene::geometry::Point;
+use crate::scene::glyph::{CROWN, tip};
 use crate::scene::lanes::{Frame, Line, ROW, beside};
 use crate::scene::layout::Size;
 use crate::scene::motion::Micros;
@@ -205,7 +206,7 @@ fn stretch(stretch: &Stretch, frame: &Frame) -> Option<Html> {
         Liveness::Crashed | Liveness::Broken => html! { <path class="cross" d={cross(Point::new(from, y), 5.0)} /> },
         Liveness::Paused => html! { <path class="bars" d={format!("M{:.1} {:.1}v10m4.500-10v10", from, y - 5.0)} /> },
         Liveness::Up if state.leads => {
-            html! { <path class="crown" transform={format!("translate({:.1} {:.1}) scale(.6)", from + 8.0, y - 9.0)} d="M-9.500 5.500-11-4.500-5-.5 0-7.500 5-.5 11-4.500 9.500 5.500Z" /> }
+            html! { <path class="crown" transform={format!("translate({:.1} {:.1}) scale(.6)", from + 8.0, y - 9.0)} d={CROWN} /> }
         }
         Liveness::Up | Liveness::Down => Html::default(),
     };
@@ -241,15 +242,6 @@ fn flight(flight: &Flight, selected: bool, frame: &Frame, subjects: &Subjects, o
             <g class="letter" transform={format!("translate({:.1} {:.1}) scale({scale})", at.x, at.y)}>{ message(&flight.face, Point::default()) }{ tag(subjects, &flight.face, Point::default()) }</g>
         </g>
     })
-}
-
-/// The point of an arrow.
-fn tip(from: Point, to: Point) -> String {
-    let length = from.distance(to).max(1.0);
-    let (x, y) = ((to.x - from.x) / length, (to.y - from.y) / length);
-    let back = Point::new(to.x - 7.0 * x, to.y - 7.0 * y);
-    let (a, b) = ((back.x - 2.8 * y, back.y + 2.8 * x), (back.x + 2.8 * y, back.y - 2.8 * x));
-    format!("M{:.1} {:.1}L{:.1} {:.1}L{:.1} {:.1}Z", to.x, to.y, a.0, a.1, b.0, b.1)
 }
 
 #[derive(PartialEq)]

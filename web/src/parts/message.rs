@@ -8,6 +8,7 @@ use yew::prelude::*;
 
 use super::nodes::px;
 use crate::scene::geometry::Point;
+use crate::scene::glyph;
 use crate::scene::ring::hue;
 
 /// A message at a place of the stage.
@@ -57,10 +58,10 @@ fn letter_height(shape: Shape) -> &'static str {
 fn outline(shape: Shape) -> Html {
     match shape {
         Shape::Square => html! { <rect x="-10.5" y="-10.5" width="21" height="21" rx="4" /> },
-        Shape::Diamond => html! { <path d="M0 -13.5 13.500 0 0 13.500 -13.500 0Z" /> },
-        Shape::Triangle => html! { <path d="M0 -13 13.500 10.500 -13.500 10.500Z" /> },
+        Shape::Diamond => html! { <path d={glyph::DIAMOND} /> },
+        Shape::Triangle => html! { <path d={glyph::TRIANGLE} /> },
         Shape::Dot => html! { <circle r="4.2" /> },
-        Shape::Block => html! { <path d="M-9 -13H13V9L9 13H-13V-9ZM-13 -9H9V13M9 -9 13 -13" /> },
+        Shape::Block => html! { <path d={glyph::BLOCK} /> },
         Shape::Pill => html! { <rect x="-13" y="-8.500" width="26" height="17" rx="8.500" /> },
     }
 }

@@ -11,9 +11,10 @@ use yew::prelude::*;
 
 use super::glossary;
 use crate::scene::geometry::Point;
+use crate::scene::glyph;
+pub use crate::scene::glyph::cross;
 use crate::scene::layout::Layout;
 use crate::scene::ring::{Disk, LaneShape, LaneState, NodeShape, VoteDot, hue};
-use crate::words::stage as words;
 
 /// How a node stands out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,17 +43,7 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
     let (click, key) = pressed(Callback::from(move |()| on_click.emit(id)));
     let dots = !shape.votes.is_empty();
     let number = glossary::number();
-    let standing = face::standing(look, shape.part);
-    let standing = face::marked(&standing, shape.lies, shape.verdict.is_some());
-    let standing = match &shape.threat {
-        Some(threat) if threat.step > 0 => words::threatened(&standing, threat.level),
-        Some(_) | None => standing,
-    };
-    let name = match look.ring {
-        Ring::Crossed => format!("{id}, {standing}"),
-        _ => format!("{id}, {standing}, {}", shape.when),
-    };
-    let name = shape.differs.iter().fold(name, |name, differs| format!("{name}, {differs}"));
+    let (standing, name) = (shape.standing(), shape.label());
     let class = classes!(
         "node",
         ring,
@@ -71,9 +62,9 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
                 if look.ring == Ring::Crowned {
                     <circle class="inner" cx={px(x)} cy={px(y)} r={px(radius - 6.0)} />
                     <path class="crown" transform={format!("translate({x:.1} {:.1}) scale({:.2})", y - radius * 0.53, radius / 40.0)}
-                        d="M-9.500 5.500-11-4.500-5-.5 0-7.500 5-.5 11-4.500 9.500 5.500Z" />
+                        d={glyph::CROWN} />
                 }
-                if look.ring != Ring::Crossed { <text class="term" data-word={number.0.clone()} data-drawn="" x={px(x)} y={px(y + term_drop(&look.ring, shape.part, dots, layout.radius))}
+                if look.ring != Ring::Crossed { <text class="term" data-word={number.0.clone()} data-drawn="" x={px(x)} y={px(y + shape.term_drop(layout.radius))}
                     style={format!("font-size:{:.0}px", (layout.radius * if dots { 0.52 } else { 0.62 }).max(13.0))}>{ shape.term.within_instance().0 }</text> }
                 { votes(shape, layout.radius) }
                 if look.ring == Ring::Crossed {
@@ -135,7 +126,7 @@ fn part_mark(shape: &NodeShape, radius: f64) -> Html {
         Part::Leaving => badge("−"),
         Part::Edge => badge("E"),
         Part::Observer => html! {
-            <path class="eye" transform={format!("translate({x:.1} {:.1})", y - radius * 0.5)} d="M-8.500 0Q0-8 8.500 0Q0 8-8.500 0ZM0-2A2 2 0 1 1 0 2A2 2 0 1 1 0-2Z" />
+            <path class="eye" transform={format!("translate({x:.1} {:.1})", y - radius * 0.5)} d={glyph::EYE} />
         },
     }
 }
@@ -146,8 +137,8 @@ fn mask(shape: &NodeShape, radius: f64) -> Html {
     html! {
         <g class="mask" transform={at} data-testid={format!("liar-{}", shape.id)}>
             <circle r="13" />
-            <path class="face" d="M-8-9.500Q-7-5.500-4.500-5Q0-6.500 4.500-5Q7-5.500 8-9.500Q9.500-3 7 .5Q6.500 7 0 9.500Q-6.500 7-7 .5Q-9.500-3-8-9.500Z" />
-            <path class="eyes" d="M-4.800-.8-1.300 1.200M4.800-.8 1.300 1.200M-2.500 5Q0 3.500 2.500 5" />
+            <path class="face" d={glyph::MASK} />
+            <path class="eyes" d={glyph::MASK_EYES} />
         </g>
     }
 }
@@ -168,35 +159,19 @@ pub(super) fn status_name(liveness: Liveness) -> &'static str {
     }
 }
 
-/// How far below the middle the number stands: it makes room for a crown or an eye above, or dots below.
-fn term_drop(ring: &Ring, part: Part, dots: bool, radius: f64) -> f64 {
-    match ring {
-        _ if dots => radius * 0.02,
-        Ring::Small if part == Part::Observer => radius * 0.4,
-        Ring::Crowned => radius * 0.42,
-        Ring::Paused => radius * 0.1,
-        Ring::Plain | Ring::Dashed | Ring::Small | Ring::Crossed => radius * 0.22,
-    }
-}
-
 fn votes(shape: &NodeShape, radius: f64) -> Html {
-    let count = shape.votes.len() as f64;
-    let gap = (radius * 1.42 / count.max(1.0)).min(radius * 0.27);
-    let start = shape.place.x - gap * (count - 1.0) / 2.0;
-    let dots = shape.votes.iter().enumerate().map(|(index, dot)| {
+    let dots = shape.vote_dots(radius).map(|(dot, at, size)| {
         let class = match dot {
             VoteDot::Have => "vote have",
             VoteDot::Coming => "vote coming",
             VoteDot::Refused => "vote refused",
             VoteDot::Open => "vote",
         };
-        let x = start + gap * index as f64;
-        let y = shape.place.y + radius * 0.42;
         html! {
             <>
-                <circle {class} cx={px(x)} cy={px(y)} r={px(gap * 0.36)} />
-                if *dot == VoteDot::Refused {
-                    <path class="vote refused" d={cross(Point::new(x, y), gap * 0.2)} />
+                <circle {class} cx={px(at.x)} cy={px(at.y)} r={px(size)} />
+                if dot == VoteDot::Refused {
+                    <path class="vote refused" d={cross(at, size * 0.55)} />
                 }
             </>
         }
@@ -278,7 +253,7 @@ pub fn lane(shape: &LaneShape, selected: bool, on_click: Callback<(NodeId, NodeI
             <path class="line" d={path} />
             if shape.state == LaneState::CutOneWay {
                 <g transform={format!("translate({:.1} {:.1}) rotate({:.0})", middle.x, middle.y, shape.lane.heading(0.47))}>
-                    <path class="blade" d="M0-8v16M-7-4.500-1.500 0-7 4.500" />
+                    <path class="blade" d={glyph::BLADE} />
                 </g>
             }
             if shape.state == LaneState::Cut {
@@ -288,13 +263,6 @@ pub fn lane(shape: &LaneShape, selected: bool, on_click: Callback<(NodeId, NodeI
             }
         </g>
     }
-}
-
-/// A cross of this half width.
-#[must_use]
-pub fn cross(at: Point, half: f64) -> String {
-    let Point { x, y } = at;
-    format!("M{:.1} {:.1}l{w:.1} {w:.1}m0 -{w:.1}l-{w:.1} {w:.1}", x - half, y - half, w = half * 2.0)
 }
 
 /// A coordinate as SVG reads it.

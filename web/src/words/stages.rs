@@ -33,22 +33,10 @@ pub mod stage {
         face::term(view.runs(), view.epoch_of(term), term)
     }
 
-    /// What a node does, and how threatened it feels.
-    #[must_use]
-    pub fn threatened(standing: &str, level: &str) -> String {
-        format!("{standing}, threat {level}")
-    }
-
     /// An entry was decided.
     #[must_use]
     pub fn decided(index: LogIndex) -> String {
         format!("entry {} committed", index.0)
-    }
-
-    /// What a node holds at a place where others hold something else.
-    #[must_use]
-    pub fn differs(index: LogIndex, label: &str) -> String {
-        format!("≠ entry {}: {label}", index.0)
     }
 
     /// The button that splits the chosen nodes off.

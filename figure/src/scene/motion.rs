@@ -5,8 +5,9 @@
 //! rests. With reduced motion a message stands still in three places on its way
 //! instead of travelling.
 
-use quorumscope_core::record::{DropReason, Endpoint};
+use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
 use super::geometry::{Lane, Point, arc};
@@ -132,6 +133,22 @@ pub struct Loss {
     pub at: Micros,
     /// Why.
     pub reason: DropReason,
+}
+
+impl Loss {
+    /// The loss that a record of this timeline reports, if any.
+    #[must_use]
+    pub fn of(record: &Record, timeline: &Timeline) -> Option<Self> {
+        let Body::Dropped { message, reason } = record.body else { return None };
+        let sent = timeline.record(timeline.find(message)?)?;
+        let (from, to) = match (&sent.body, sent.node) {
+            (Body::Sent { to, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Node(*to)),
+            (Body::Answered { client, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Client(*client)),
+            (Body::Asked { client, to, .. }, _) => (Endpoint::Client(*client), Endpoint::Node(*to)),
+            _ => return None,
+        };
+        Some(Self { from, to, at: record.at.0 as f64, reason })
+    }
 }
 
 /// The ✕ that a lost message leaves for a moment.

@@ -128,7 +128,7 @@ pub fn all() -> impl Iterator<Item = &'static Built> {
 }
 
 /// The scenario of this id.
-#[cfg(test)]
+#[must_use]
 pub fn by_id(id: &str) -> Option<&'static Built> {
     all().find(|built| built.id == id)
 }

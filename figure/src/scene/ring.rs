@@ -11,13 +11,12 @@ use litemap::LiteMap;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::face::{self, Conflict, MessageKind, RoleFace, Sign, ThreatFace};
+use quorumscope_lab::trace::face::{self, Conflict, MessageKind, Ring, RoleFace, Sign, ThreatFace};
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point, hull};
 use super::layout::Layout;
-use crate::words::stage as words;
 
 /// How many hues the terms take turns with; the number is always written as well.
 pub const HUES: u64 = 6;
@@ -63,6 +62,46 @@ pub struct NodeShape {
     pub disk: Disk,
 }
 
+impl NodeShape {
+    /// Its role and what else marks it: `follower, lies`.
+    #[must_use]
+    pub fn standing(&self) -> String {
+        let standing = face::marked(&face::standing(self.look, self.part), self.lies, self.verdict.is_some());
+        match &self.threat {
+            Some(threat) if threat.step > 0 => format!("{standing}, threat {}", threat.level),
+            Some(_) | None => standing,
+        }
+    }
+
+    /// Its name for screen readers: `n1, leader, term 2`.
+    #[must_use]
+    pub fn label(&self) -> String {
+        let when = (self.look.ring != Ring::Crossed).then_some(&self.when);
+        let label = format!("{}, {}", self.id, self.standing());
+        when.into_iter().chain(&self.differs).fold(label, |label, more| format!("{label}, {more}"))
+    }
+
+    /// How far below the middle the term is written, to leave room for a crown, an eye or votes.
+    #[must_use]
+    pub fn term_drop(&self, radius: f64) -> f64 {
+        match self.look.ring {
+            _ if !self.votes.is_empty() => radius * 0.02,
+            Ring::Small if self.part == Part::Observer => radius * 0.4,
+            Ring::Crowned => radius * 0.42,
+            Ring::Paused => radius * 0.1,
+            Ring::Plain | Ring::Dashed | Ring::Small | Ring::Crossed => radius * 0.22,
+        }
+    }
+
+    /// Each vote with the centre and radius of its dot, in a node of this radius.
+    pub fn vote_dots(&self, radius: f64) -> impl Iterator<Item = (VoteDot, Point, f64)> {
+        let count = self.votes.len() as f64;
+        let gap = (radius * 1.42 / count.max(1.0)).min(radius * 0.27);
+        let first = self.place.moved(-gap * (count - 1.0) / 2.0, radius * 0.42);
+        self.votes.iter().enumerate().map(move |(index, dot)| (*dot, first.moved(gap * index as f64, 0.0), gap * 0.36))
+    }
+}
+
 /// What a candidate knows of one vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteDot {
@@ -103,7 +142,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             verdict: face::verdict(view, *id).map(|verdict| verdict.words),
             differs: conflict
                 .as_ref()
-                .and_then(|conflict| Some(words::differs(conflict.index, &conflict.at(*id)?.label))),
+                .and_then(|conflict| Some(format!("≠ entry {}: {}", conflict.index.0, conflict.at(*id)?.label))),
             threat: face::threat(view, node),
             term: node.status.term,
             when: face::term(view.runs(), node.epoch(), node.status.term),

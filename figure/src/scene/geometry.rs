@@ -4,6 +4,7 @@
 //! drawn decides anything. Read `layout` next.
 
 use core::f64::consts::{FRAC_PI_2, TAU};
+use core::fmt;
 use quorumscope_core::few;
 
 // The browser has these functions, so the page does not download them.
@@ -21,11 +22,41 @@ pub struct Point {
     pub y: f64,
 }
 
+/// A number printed with so many decimals. It keeps the standard library's float formatting out of the download.
+#[derive(Clone, Copy, Debug)]
+pub struct Fixed(pub f64, pub u32);
+
+impl fmt::Display for Fixed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(value, decimals) = *self;
+        let scale = 10u64.pow(decimals);
+        let scaled = (value.abs() * scale as f64 + 0.5) as u64;
+        let sign = if value < 0.0 && scaled > 0 { "-" } else { "" };
+        match decimals as usize {
+            0 => write!(f, "{sign}{scaled}"),
+            width => write!(f, "{sign}{}.{:0width$}", scaled / scale, scaled % scale),
+        }
+    }
+}
+
+/// Both coordinates, as in an SVG path.
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", Fixed(self.x, 1), Fixed(self.y, 1))
+    }
+}
+
 impl Point {
     /// A point at these coordinates.
     #[must_use]
     pub const fn new(x: f64, y: f64) -> Self {
         Self { x, y }
+    }
+
+    /// The point so far to the right and down.
+    #[must_use]
+    pub fn moved(self, right: f64, down: f64) -> Self {
+        Self::new(self.x + right, self.y + down)
     }
 
     /// The point `distance` pixels from this one at `angle` (0 to the right, growing clockwise).
@@ -90,10 +121,7 @@ impl Lane {
     /// The curve as an SVG path.
     #[must_use]
     pub fn path(&self) -> String {
-        format!(
-            "M{:.1} {:.1}Q{:.1} {:.1} {:.1} {:.1}",
-            self.from.x, self.from.y, self.bend.x, self.bend.y, self.to.x, self.to.y
-        )
+        format!("M{}Q{} {}", self.from, self.bend, self.to)
     }
 
     /// The first half of the curve, up to `t`, as an SVG path: what is left of a cut lane.
@@ -101,7 +129,7 @@ impl Lane {
     pub fn path_until(&self, t: f64) -> String {
         let bend = self.from.towards(self.bend, t);
         let end = self.at(t);
-        format!("M{:.1} {:.1}Q{:.1} {:.1} {:.1} {:.1}", self.from.x, self.from.y, bend.x, bend.y, end.x, end.y)
+        format!("M{}Q{bend} {end}", self.from)
     }
 }
 
@@ -117,7 +145,9 @@ pub fn arc(center: Point, radius: f64, fraction: f64) -> String {
     let start = center.polar(-FRAC_PI_2, radius);
     let end = center.polar(-FRAC_PI_2 + TAU * fraction, radius);
     let large = i32::from(fraction > 0.5);
-    format!("M{:.2} {:.2}A{radius:.1} {radius:.1} 0 {large} 1 {:.2} {:.2}", start.x, start.y, end.x, end.y)
+    // With one decimal the ends of a nearly full circle would meet, and nothing would be drawn.
+    let [x0, y0, x1, y1] = [start.x, start.y, end.x, end.y].map(|value| Fixed(value, 2));
+    format!("M{x0} {y0}A{} 0 {large} 1 {x1} {y1}", Point::new(radius, radius))
 }
 
 /// A smooth outline round circles of one radius, as an SVG path: the hull of a
@@ -132,9 +162,9 @@ pub fn hull(centers: &[Point], radius: f64) -> Option<String> {
     }
     let outline = convex(rim);
     let first = outline.first()?;
-    let mut path = format!("M{:.1} {:.1}", first.x, first.y);
+    let mut path = format!("M{first}");
     for point in &outline[1..] {
-        path.push_str(&format!("L{:.1} {:.1}", point.x, point.y));
+        path.push_str(&format!("L{point}"));
     }
     path.push('Z');
     Some(path)
@@ -182,6 +212,15 @@ pub fn inside(polygon: &[Point], point: Point) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fixed_prints_as_the_standard_library_does() {
+        for value in [0.0, 0.04, -0.96, 9.996, 1_234.567, -17.03] {
+            for decimals in 0..4 {
+                assert_eq!(Fixed(value, decimals).to_string(), format!("{value:.*}", decimals as usize));
+            }
+        }
+    }
 
     const A: Point = Point::new(0.0, 0.0);
     const B: Point = Point::new(200.0, 0.0);

@@ -4,7 +4,23 @@
 //! come. A run begins at the one that suits its network: a message travels for
 //! about a second, so that an election takes about four.
 
+use quorumscope_lab::scenario::Scenario;
+
 use crate::scene::motion::Micros;
+
+/// Time passes as usual for so long after something that has a line, and before it, in milliseconds.
+const AROUND_MS: (f64, f64) = (1_400.0, 1_000.0);
+/// Silence shorter than this, in milliseconds at the speed of the run, is not worth a hurry.
+const SHORT_MS: f64 = 1_500.0;
+/// In silence time passes so much faster, and at this fraction of real time at least.
+const HURRY: (f64, f64) = (40.0, 0.4);
+
+/// The mean latency of a scenario's slowest link.
+#[must_use]
+pub fn latency(Scenario { network, .. }: &Scenario) -> Micros {
+    let latencies = network.between.iter().map(|pair| pair.latency).chain([network.latency]);
+    (latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2) as f64
+}
 
 /// A speed of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +99,20 @@ impl Speed {
     #[must_use]
     pub fn span(self, real_ms: f64) -> f64 {
         real_ms * 1_000.0 * self.factor().unwrap_or(4.0)
+    }
+
+    /// Like [`span`](Self::span), while nothing happens.
+    #[must_use]
+    pub fn hurried(self, real_ms: f64) -> Micros {
+        (self.span(real_ms) * HURRY.0).max(real_ms * 1_000.0 * HURRY.1)
+    }
+
+    /// Up to when playback may hurry from `time`, between two events. `hurries` says whether it does so already.
+    #[must_use]
+    pub fn silence(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
+        let end = next - self.span(AROUND_MS.1);
+        let worth = if hurries { 0.0 } else { self.span(SHORT_MS) };
+        (time >= last + self.span(AROUND_MS.0) && end > time + worth).then_some(end)
     }
 }
 

@@ -3,6 +3,7 @@
 //! A window of time laid over a width of pixels, and the labels under it. Pure
 //! arithmetic; the window itself is chosen by the model.
 
+use super::geometry::Fixed;
 use super::motion::Micros;
 
 /// A window of time on a strip of pixels.
@@ -74,11 +75,11 @@ impl Ruler {
 #[must_use]
 pub fn label(time: Micros, step: Micros) -> String {
     if step >= 100_000.0 {
-        format!("{:.1} s", time / 1_000_000.0)
+        format!("{} s", Fixed(time / 1_000_000.0, 1))
     } else if step >= 1_000.0 {
-        format!("{:.0} ms", time / 1_000.0)
+        format!("{} ms", Fixed(time / 1_000.0, 0))
     } else {
-        format!("{:.2} ms", time / 1_000.0)
+        format!("{} ms", Fixed(time / 1_000.0, 2))
     }
 }
 
