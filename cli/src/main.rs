@@ -6,6 +6,7 @@
 mod exhaust;
 mod explore;
 mod failure;
+mod figure;
 mod number;
 mod operator;
 mod report;
@@ -53,6 +54,7 @@ enum Command {
     Explore(explore::Arguments),
     Exhaust(exhaust::Arguments),
     Trace(trace::Arguments),
+    Figure(figure::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -67,6 +69,7 @@ fn main() -> ExitCode {
         Command::Explore(arguments) => explore::run(arguments),
         Command::Exhaust(arguments) => exhaust::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
+        Command::Figure(arguments) => figure::run(arguments),
     };
     done.unwrap_or_else(|failure| failure.report())
 }

@@ -110,6 +110,11 @@ fn seed(text: &str) -> Result<u64, &'static str> {
 
 /// Reads a scenario file, up to just beyond the size limit.
 fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
+    Scenario::from_toml(&read_text(path)?).map_err(|error| Failure::input(error.in_file(&path.display().to_string())))
+}
+
+/// The text of a scenario file.
+pub fn read_text(path: &Path) -> Result<String, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_DOCUMENT_BYTES as u64 + 1).read_to_string(&mut text));
     read.map_err(|error| Failure::reading(path, &error))?;
@@ -117,7 +122,7 @@ fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
     if text.starts_with("{\"quorumscope_trace\"") {
         return Err(Failure::input(format!("{file} is a trace: print it with quorumscope trace show {file}")));
     }
-    Scenario::from_toml(&text).map_err(|error| Failure::input(error.in_file(&file.to_string())))
+    Ok(text)
 }
 
 /// Lets everything up to `until` happen, if that takes no more than `most` events. They are counted one by one: without

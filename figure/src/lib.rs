@@ -1,6 +1,46 @@
-//! Geometry, pace and named scenarios for pictures of a run. No DOM and no I/O.
+//! Draws a run of any protocol as SVG. No DOM and no I/O.
+//!
+//! A [`Script`] is what an author wrote, a [`Figure`] plays it, and a [`Look`] says how it is drawn. The page shares
+//! [`scene`], [`speed`], [`scenarios`] and [`lessons`].
+//!
+//! ```
+//! use quorumscope_figure::{Figure, Look, Options, Script, read_time};
+//!
+//! let mut figure = Figure::new(Script::read("split-brain", &Options::default())?)?;
+//! let at = read_time("700ms")?;
+//! while !figure.prepare(at) {}
+//! assert!(figure.frame(at, &Look::default()).contains(">leader</text>"));
+//! # Ok::<(), quorumscope_figure::Error>(())
+//! ```
 
+mod draw;
 pub mod lessons;
+mod named;
+mod player;
+mod recording;
 pub mod scenarios;
 pub mod scene;
+mod script;
 pub mod speed;
+#[cfg(test)]
+mod tests;
+
+pub use draw::{Look, Panel, Theme, stylesheet};
+pub use named::names;
+pub use player::Figure;
+pub use recording::{Event, EventKind, MAX_RECORDS};
+pub use script::{Options, Script, read_time};
+
+/// Why a figure cannot do what it was asked, in one line.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The scenario is invalid, or its name is unknown.
+    #[error("{0}")]
+    Scenario(#[from] quorumscope_lab::scenario::ScenarioError),
+    /// An option is invalid.
+    #[error("{0}")]
+    Option(String),
+    /// A command is invalid or cannot be carried out.
+    #[error("{0}")]
+    Command(String),
+}

@@ -75,6 +75,20 @@ impl Frame {
         Self { size, gutter, ends: (top, bottom), head, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
+    /// The same for a figure: one row of steps, and names without roles.
+    #[must_use]
+    pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
+        let (gutter, head) = (26.0, 6.0);
+        let ends = (head + ROW + 12.0, size.height - 20.0);
+        Self {
+            gutter,
+            head,
+            ends,
+            ruler: Ruler::new(from, to, size.width - gutter),
+            ..Self::new(size, view, (from, to))
+        }
+    }
+
     /// Whether there is room for little.
     #[must_use]
     pub fn is_narrow(&self) -> bool {

@@ -69,7 +69,7 @@ pub struct Layout {
 }
 
 /// More nodes than this do not read as a ring.
-const RING_LIMIT: usize = 9;
+pub const RING_LIMIT: usize = 9;
 
 /// Free pixels at the foot of the stage: the line that says what to try stands below it.
 const MARGIN: f64 = 4.0;
@@ -133,6 +133,37 @@ impl Layout {
             nodes: few::map(nodes.iter().copied().zip(places)),
             clients: few::map(clients.iter().enumerate().map(|(index, client)| (*client, client_place(index)))),
         }
+    }
+
+    /// The same for a figure, which has no tools and no disks: always a ring, with room for short labels around it.
+    #[must_use]
+    pub fn compact(size: Size, nodes: &[NodeId], clients: &[ClientId]) -> Self {
+        let radius = (size.width * 0.066).min(size.height * 0.082).min(40.0);
+        let (side, foot) = if size.width < NARROW { (56.0, 42.0) } else { (150.0, 20.0) };
+        // With an even number, a node stands at the very bottom and its label below it.
+        let foot = if nodes.len().is_multiple_of(2) || nodes.len() > RING_LIMIT { 32.0 } else { foot };
+        let angles = (0..nodes.len()).map(|index| -FRAC_PI_2 + TAU * index as f64 / nodes.len() as f64);
+        let highest = radius + 34.0;
+        let reach_y = (size.height - foot - radius - highest) / (1.0 + angles.clone().map(sin).fold(0.0, f64::max));
+        let reach_x = (size.width / 2.0 - side).min(reach_y * 1.5).max(80.0);
+        let center = Point::new(size.width / 2.0, highest + reach_y);
+        let places: Vec<_> = angles.map(|angle| center.moved(reach_x * cos(angle), reach_y * sin(angle))).collect();
+        let client_radius = 12.0;
+        let client_place = |index: usize| client_place(index, clients.len(), size, client_radius);
+        Self {
+            size,
+            center,
+            radius: radius.min(closest(&places) / 3.0),
+            client_radius,
+            nodes: few::map(nodes.iter().copied().zip(places)),
+            clients: few::map(clients.iter().enumerate().map(|(index, client)| (*client, client_place(index)))),
+        }
+    }
+
+    /// Whether labels have room beside the ring.
+    #[must_use]
+    pub fn has_margins(&self) -> bool {
+        self.size.width >= NARROW
     }
 
     /// Whether there is little height: names stand beside all nodes, and buttons have no words.

@@ -1,0 +1,122 @@
+//! `quorumscope figure`: how does a run become an SVG file?
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::value_parser;
+use quorumscope_core::types::Time;
+use quorumscope_figure::{Error, Figure, Look, MAX_RECORDS, Options, Panel, Script, Theme, names, read_time};
+
+use crate::failure::Failure;
+use crate::{report, run};
+
+const EXAMPLES: &str = "Examples:
+  quorumscope figure split-brain --logs --out split-brain.svg
+  quorumscope figure run.toml --at 2s --lanes --theme light --out diagram.svg
+  quorumscope figure leader-crash --from 600ms --to 1s --out animation.svg";
+
+/// Draws a run as SVG: one moment, a space-time diagram, or an animation
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    /// A scenario file, or the name of a built-in scenario
+    #[arg(required_unless_present = "list")]
+    scenario: Option<String>,
+    /// Prints the names of the built-in scenarios
+    #[arg(long, exclusive = true)]
+    list: bool,
+    /// The moment to draw, such as 2s [default: the middle caption, or else the end]
+    #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "to"])]
+    at: Option<Time>,
+    /// The start of an animation, or with --lanes of the diagram
+    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "to")]
+    from: Option<Time>,
+    /// Its end
+    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "from")]
+    to: Option<Time>,
+    /// Draws a still space-time diagram alone
+    #[arg(long, conflicts_with_all = ["panels", "logs"])]
+    lanes: bool,
+    /// Adds the logs
+    #[arg(long)]
+    logs: bool,
+    /// Any of cluster, logs and lanes, separated by commas
+    #[arg(long, value_parser = Panel::named, value_delimiter = ',', default_value = "cluster")]
+    panels: Vec<Panel>,
+    /// auto follows the reader's browser; light and dark need no CSS
+    #[arg(long, value_parser = Theme::named, default_value = "auto")]
+    theme: Theme,
+    /// In pixels
+    #[arg(long, default_value_t = 640, value_parser = value_parser!(u32).range(280..=4_000))]
+    width: u32,
+    /// In pixels, at least half the default [default: cluster 340 + logs 150 + lanes 220]
+    #[arg(long, value_parser = value_parser!(u32).range(75..=4_000))]
+    height: Option<u32>,
+    /// Overrides the scenario's protocol
+    #[arg(long)]
+    protocol: Option<String>,
+    /// Overrides its number of nodes
+    #[arg(long)]
+    nodes: Option<u64>,
+    /// Overrides its seed
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The file to write [default: standard output]
+    #[arg(long, value_name = "FILE.svg")]
+    out: Option<PathBuf>,
+}
+
+/// Draws the figure, or lists the names.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let Some(name) = &arguments.scenario else {
+        report::print(&names().flat_map(|name| [name, "\n"]).collect::<String>())?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {
+        return Err(Failure::input("--out takes an .svg file; rsvg-convert turns that into PNG or PDF"));
+    }
+    let path = Path::new(name);
+    let is_file = path.extension().is_some() || (path.exists() && !path.is_dir());
+    let source = if is_file { run::read_text(path)? } else { name.clone() };
+    let svg = draw(&source, arguments).map_err(|error| match error {
+        Error::Scenario(error) if is_file => Failure::input(error.in_file(name)),
+        other => Failure::input(other.to_string()),
+    })?;
+    match &arguments.out {
+        Some(out) => fs::write(out, svg).map_err(|error| Failure::writing(out, &error))?,
+        None => report::print(&svg)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
+    let &Arguments { at, from, to, lanes, logs, theme, nodes, seed, .. } = arguments;
+    let options = Options { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: to };
+    let mut figure = Figure::new(Script::read(source, &options)?)?;
+    let at = to.or(at).unwrap_or(figure.script().poster());
+    while !figure.prepare(at) {}
+    if figure.known() < at {
+        let known = report::millis(figure.known());
+        return Err(Error::Option(format!("a figure holds {MAX_RECORDS} records: choose a time up to {known}ms")));
+    }
+    for skipped in figure.skipped() {
+        eprintln!("quorumscope: skipped {skipped}");
+    }
+
+    let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
+    let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
+    let look = Look { width, height, panels, theme, ..Look::default() };
+    if lanes {
+        let half = figure.lanes_span(&look) as u64 / 2;
+        let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
+        let window = Some(from.zip(to).unwrap_or(around));
+        return Ok(figure.frame(at, &Look { panels: vec![Panel::Lanes], window, ..look }));
+    }
+    let Some(from) = from else { return Ok(figure.frame(at, &look)) };
+    loop {
+        if let Some(svg) = figure.animation(from, at, &look)? {
+            return Ok(svg);
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Does `figure` draw what its arguments say?
+
+use std::fs;
+
+use super::{folder, quorumscope, refused, shipped, text};
+
+fn figure(arguments: &str) -> String {
+    let output = quorumscope(&["figure"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>());
+    assert!(output.status.success() && output.stderr.is_empty(), "{}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+#[test]
+fn a_figure_is_a_moment_a_diagram_or_an_animation() {
+    assert!(figure("--list").lines().any(|name| name == "leader-crash"));
+    assert!(!figure("leader-crash --at 619ms").contains(">crashed<"));
+    assert!(figure("leader-crash --at 620ms").contains(">crashed<"));
+    assert!(figure("leader-crash --logs --width 340").contains("viewBox=\"0 0 340 490\""));
+    assert!(figure("leader-crash --from 600ms --to 700ms").contains("<animateTransform"));
+    let diagram = figure("leader-crash --from 600ms --to 700ms --lanes --theme light");
+    assert!(diagram.contains(">640 ms<"));
+    assert!(["<animate", "data-node", "<style"].iter().all(|part| !diagram.contains(part)));
+}
+
+#[test]
+fn a_figure_of_a_file_equals_that_of_its_name() {
+    let out = folder("figure").join("f.svg").display().to_string();
+    assert!(quorumscope(&["figure", &shipped("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
+    assert_eq!(fs::read_to_string(out).expect("it was written"), figure("snapshot --at 2s"));
+}
+
+#[test]
+fn a_figure_refuses_bad_input_in_one_line() {
+    let file = folder("bad-figure").join("bad.toml").display().to_string();
+    fs::write(&file, "nodes = 3\nsede = 2\n").expect("it can be written");
+    for (arguments, part) in [
+        (&[file.as_str()][..], "bad.toml:2: "),
+        (&["missing.toml"], "no such file"),
+        (&["split-brian"], "\"split-brain\""),
+        (&["split-brain", "--at", "2"], "\"2s\""),
+        (&["split-brain", "--at", "900s"], "ends at 600s"),
+        (&["split-brain", "--from", "2s", "--to", "1s"], "later than the start"),
+        (&["split-brain", "--panels", "lane"], "lanes"),
+        (&["split-brain", "--out", "f.png"], ".svg"),
+    ] {
+        let line = refused(&[&["figure"], arguments].concat());
+        assert!(line.contains(part), "{line}");
+    }
+}

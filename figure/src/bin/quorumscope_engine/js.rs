@@ -1,0 +1,236 @@
+//! How does JavaScript use a figure?
+//!
+//! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are milliseconds.
+//! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, where known, a `line`.
+
+use js_sys::{Array, Object, Reflect};
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_figure::scene::{motion::Pace, ring};
+use quorumscope_figure::{Error, Event, EventKind, Look, Options, Panel, Script, Theme, read_time};
+use quorumscope_lab::trace::face::Ring;
+use wasm_bindgen::prelude::*;
+
+/// A run that can be drawn at any time.
+#[wasm_bindgen]
+pub struct Figure(quorumscope_figure::Figure);
+
+#[wasm_bindgen]
+impl Figure {
+    /// Takes TOML or a name, and `{protocol, nodes, seed, start, end}` as strings.
+    #[wasm_bindgen(constructor)]
+    pub fn new(source: &str, options: &JsValue) -> Result<Figure, Thrown> {
+        let script = Script::read(source, &read_options(options)?)?;
+        Ok(Self(quorumscope_figure::Figure::new(script)?))
+    }
+
+    /// `{name, about, protocol, nodes, start, end, poster}`.
+    pub fn info(&self) -> JsValue {
+        let script @ Script { scenario, .. } = self.0.script();
+        let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
+        object(&[
+            ("name", scenario.name.as_str().into()),
+            ("about", scenario.about.as_str().into()),
+            ("protocol", scenario.protocol.name().into()),
+            ("nodes", nodes.into()),
+            ("start", millis(script.start).into()),
+            ("end", millis(script.end).into()),
+            ("poster", millis(script.poster()).into()),
+        ])
+    }
+
+    /// Call it until it returns true.
+    pub fn prepare(&mut self, at: f64) -> bool {
+        self.0.prepare(time(at))
+    }
+
+    /// The cursor after so much playback.
+    pub fn advance(&mut self, at: f64, real_ms: f64) -> f64 {
+        millis(self.0.advance(time(at), real_ms))
+    }
+
+    /// SVG text. `look` is `{width, height, panels, theme, selected, still, from, to}`, all optional.
+    pub fn frame(&mut self, at: f64, look: &JsValue) -> Result<String, Thrown> {
+        Ok(self.0.frame(time(at), &read_look(look)?))
+    }
+
+    /// Call it until it returns the SVG text.
+    pub fn animation(&mut self, from: f64, to: f64, look: &JsValue) -> Result<Option<String>, Thrown> {
+        Ok(self.0.animation(time(from), time(to), &read_look(look)?)?)
+    }
+
+    /// `[{id, x, y, r, up, leader, label}]`; empty without the cluster panel.
+    pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, Thrown> {
+        let view = self.0.view(time(at));
+        let Some(layout) = read_look(look)?.layout(view) else { return Ok(Array::new()) };
+        let node = |shape: &ring::NodeShape| {
+            object(&[
+                ("id", shape.id.to_string().into()),
+                ("x", shape.place.x.into()),
+                ("y", shape.place.y.into()),
+                ("r", layout.radius.into()),
+                ("up", (shape.look.ring != Ring::Crossed).into()),
+                ("leader", (shape.look.ring == Ring::Crowned).into()),
+                ("label", shape.label().into()),
+            ])
+        };
+        Ok(ring::nodes(view, &layout).iter().map(node).collect())
+    }
+
+    /// `[{at, kind, caption}]` in order of time: captions, and the events so far except commits.
+    pub fn marks(&self) -> Array {
+        let events = self.0.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
+        let mut marks: Vec<_> = events.map(|event| (event.at, kind(event), event.text.as_str())).collect();
+        for (at, text) in &self.0.script().captions {
+            marks.insert(marks.partition_point(|mark| mark.0 <= *at), (*at, "caption", text));
+        }
+        let mark = |(at, kind, text): (Time, &str, &str)| {
+            object(&[("at", millis(at).into()), ("kind", kind.into()), ("caption", text.into())])
+        };
+        marks.into_iter().map(mark).collect()
+    }
+
+    /// Adds a caption at a time such as `600ms`.
+    pub fn mark(&mut self, at: &str, caption: &str) -> Result<(), Thrown> {
+        self.0.caption(read_time(at)?, caption);
+        Ok(())
+    }
+
+    /// The newest sentence about the run.
+    pub fn narration(&self, at: f64) -> String {
+        self.0.narration(time(at)).into()
+    }
+
+    /// `[{type, at, text, node?, term?, index?, property?}]`, after `from` and up to `to`.
+    pub fn events(&self, from: f64, to: f64) -> Array {
+        self.0.events().iter().filter(|event| from < millis(event.at) && event.at <= time(to)).map(event).collect()
+    }
+
+    /// Call it until it returns true.
+    pub fn command(&mut self, at: f64, step: &str) -> Result<bool, Thrown> {
+        Ok(self.0.command(time(at), step)?)
+    }
+
+    /// The fragment that opens this moment in the page.
+    pub fn link(&self, at: f64) -> String {
+        self.0.link(time(at))
+    }
+
+    /// The scenario, with the commands so far.
+    pub fn toml(&self) -> String {
+        self.0.script().scenario.to_toml()
+    }
+}
+
+/// The CSS for frames of the theme `page`.
+#[wasm_bindgen]
+pub fn stylesheet() -> String {
+    quorumscope_figure::stylesheet()
+}
+
+/// The names of the built-in scenarios.
+#[wasm_bindgen]
+pub fn names() -> Array {
+    quorumscope_figure::names().map(JsValue::from).collect()
+}
+
+/// An error on its way to JavaScript.
+pub struct Thrown(Error);
+
+impl From<Error> for Thrown {
+    fn from(error: Error) -> Self {
+        Self(error)
+    }
+}
+
+impl From<Thrown> for JsValue {
+    fn from(Thrown(error): Thrown) -> Self {
+        let (code, line) = match &error {
+            Error::Scenario(error) => ("scenario", error.line),
+            Error::Option(_) => ("option", None),
+            Error::Command(_) => ("command", None),
+        };
+        with(js_sys::Error::new(&error.to_string()).into(), &[("code", code.into()), ("line", line.into())])
+    }
+}
+
+fn kind(event: &Event) -> &'static str {
+    match event.kind {
+        EventKind::Election(_) => "election",
+        EventKind::Commit(..) => "commit",
+        EventKind::Violation(_) => "violation",
+        EventKind::Fault => "fault",
+        EventKind::Change => "change",
+    }
+}
+
+fn event(event: &Event) -> JsValue {
+    let (term, index, property) = match &event.kind {
+        EventKind::Election(term) => (Some(term), None, None),
+        EventKind::Commit(index, term) => (Some(term), Some(index.0 as f64), None),
+        EventKind::Violation(property) => (None, None, Some(property.as_str())),
+        EventKind::Fault | EventKind::Change => (None, None, None),
+    };
+    object(&[
+        ("type", kind(event).into()),
+        ("at", millis(event.at).into()),
+        ("text", event.text.as_str().into()),
+        ("node", event.node.map(|node| node.to_string()).into()),
+        ("term", term.map(|term| term.within_instance().0 as f64).into()),
+        ("index", index.into()),
+        ("property", property.into()),
+    ])
+}
+
+fn read_options(options: &JsValue) -> Result<Options, Error> {
+    let text = |key| match get(options, key) {
+        value if value.is_null_or_undefined() => Ok(None),
+        value => value.as_string().map(Some).ok_or_else(|| Error::Option(format!("{key} must be a string"))),
+    };
+    let number = |key| {
+        let wrong = |_| Error::Option(format!("{key} must be a whole number"));
+        text(key)?.map(|text| text.parse().map_err(wrong)).transpose()
+    };
+    let time = |key| text(key)?.as_deref().map(read_time).transpose();
+    let protocol = text("protocol")?;
+    Ok(Options { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
+}
+
+fn read_look(look: &JsValue) -> Result<Look, Error> {
+    let (text, number) = (|key| get(look, key).as_string(), |key| get(look, key).as_f64());
+    let (default, names) = (Look::default(), text("panels").unwrap_or_default());
+    let names = names.split([' ', ',']).filter(|name| !name.is_empty());
+    let panels: Vec<_> = names.map(Panel::named).collect::<Result<_, _>>()?;
+    Ok(Look {
+        width: number("width").unwrap_or(default.width),
+        height: number("height"),
+        panels: if panels.is_empty() { default.panels } else { panels },
+        theme: text("theme").map_or(Ok(default.theme), |name| Theme::named(&name))?,
+        selected: text("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
+        pace: if get(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
+        window: number("from").map(time).zip(number("to").map(time)),
+    })
+}
+
+fn time(millis: f64) -> Time {
+    Time((millis * 1_000.0 + 0.5) as u64)
+}
+
+fn millis(time: Time) -> f64 {
+    time.0 as f64 / 1_000.0
+}
+
+fn get(object: &JsValue, key: &str) -> JsValue {
+    Reflect::get(object, &key.into()).unwrap_or_default()
+}
+
+fn object(fields: &[(&str, JsValue)]) -> JsValue {
+    with(Object::new().into(), fields)
+}
+
+fn with(target: JsValue, fields: &[(&str, JsValue)]) -> JsValue {
+    for (key, value) in fields.iter().filter(|(_, value)| !value.is_undefined()) {
+        // A fresh object takes any property.
+        let _ = Reflect::set(&target, &(*key).into(), value);
+    }
+    target
+}

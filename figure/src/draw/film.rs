@@ -1,0 +1,103 @@
+//! How do many frames become one animated SVG?
+//!
+//! A sprite that stays from frame to frame is written once. SMIL shows it for those frames and interpolates its motion.
+//! A renderer without SMIL draws the first frame.
+
+use super::pen::{LAYERS, Motion, Sprite};
+use super::{Look, Moment, document};
+use crate::scene::geometry::Fixed;
+
+/// Real time between two frames, in milliseconds.
+pub const FRAME_MS: f64 = 100.0;
+
+/// The last frame stays for so many frames before the animation repeats.
+const HOLD: usize = 20;
+
+/// About how many bytes the animation of a sprite takes, and each of its frames.
+const TRACK_BYTES: usize = 200;
+const FRAME_BYTES: usize = 20;
+
+/// One sprite over consecutive frames.
+struct Track {
+    sprite: Sprite,
+    first: usize,
+    motions: Vec<Motion>,
+}
+
+/// The frames so far.
+#[derive(Default)]
+pub struct Film {
+    tracks: Vec<Track>,
+    /// The tracks of the newest frame.
+    live: Vec<usize>,
+    frames: usize,
+    /// An estimate of the document's size.
+    pub bytes: usize,
+}
+
+impl Film {
+    pub fn add(&mut self, moment: &Moment<'_>, look: &Look) {
+        let mut before = core::mem::take(&mut self.live);
+        for sprite in moment.sprites(look) {
+            let same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
+            let motion = sprite.motion;
+            let track = match before.iter().position(|track| same(&self.tracks[*track].sprite)) {
+                Some(found) => before.remove(found),
+                None => {
+                    self.bytes += sprite.markup.len() + TRACK_BYTES;
+                    self.tracks.push(Track { sprite, first: self.frames, motions: Vec::new() });
+                    self.tracks.len() - 1
+                }
+            };
+            self.bytes += FRAME_BYTES;
+            self.tracks[track].motions.push(motion);
+            self.live.push(track);
+        }
+        self.frames += 1;
+    }
+
+    pub fn svg(&self, look: &Look, label: &str) -> String {
+        let mut body = String::new();
+        for layer in LAYERS {
+            for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {
+                let hidden = if track.first > 0 { " display=\"none\"" } else { "" };
+                body.extend(["<g", hidden, &track.sprite.motion.attribute(), ">"]);
+                body.extend([&self.visibility(track), &self.motion(track), &track.sprite.markup, "</g>"]);
+            }
+        }
+        document(look, label, &body)
+    }
+
+    fn visibility(&self, track: &Track) -> String {
+        let end = track.first + track.motions.len();
+        let before = (track.first > 0).then(|| (0, "none".into()));
+        let after = (end < self.frames).then(|| (end, "none".into()));
+        let keys: Vec<_> = [before, Some((track.first, "inline".into())), after].into_iter().flatten().collect();
+        self.animate("animate calcMode=\"discrete\"", "display", &keys)
+    }
+
+    fn motion(&self, track: &Track) -> String {
+        let Some((attribute, first)) = track.sprite.motion.parts() else { return String::new() };
+        let mut keys = vec![(0, first)];
+        keys.extend((track.first..).zip(track.motions.iter().filter_map(|motion| Some(motion.parts()?.1))));
+        keys.extend(keys.last().map(|(_, last)| (self.frames + HOLD, last.clone())));
+        let moves = matches!(track.sprite.motion, Motion::At(_));
+        self.animate(if moves { "animateTransform type=\"translate\"" } else { "animate" }, attribute, &keys)
+    }
+
+    /// An element that gives an attribute these values at these frames; nothing if the value never changes.
+    fn animate(&self, element: &str, attribute: &str, keys: &[(usize, String)]) -> String {
+        if keys.iter().all(|(_, value)| *value == keys[0].1) {
+            return String::new();
+        }
+        let length = (self.frames + HOLD) as f64;
+        let times: Vec<_> = keys.iter().map(|(frame, _)| Fixed(*frame as f64 / length, 5).to_string()).collect();
+        let values: Vec<_> = keys.iter().map(|(_, value)| value.as_str()).collect();
+        format!(
+            "<{element} attributeName=\"{attribute}\" dur=\"{}ms\" repeatCount=\"indefinite\" keyTimes=\"{}\" values=\"{}\"/>",
+            Fixed(length * FRAME_MS, 0),
+            times.join(";"),
+            values.join(";"),
+        )
+    }
+}

@@ -1,0 +1,204 @@
+//! How does one moment of a run become an SVG document?
+//!
+//! Panels stand one below the other: `cluster`, `logs`, `lanes`. They draw what `scene` lays out, with a `pen`, and
+//! know no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
+//! number of them can share a page.
+
+mod cluster;
+mod film;
+mod lanes;
+mod logs;
+mod node;
+mod pen;
+mod theme;
+
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::scenario::unknown;
+use quorumscope_lab::trace::lanes::Lanes;
+use quorumscope_lab::view::View;
+
+pub(crate) use film::{FRAME_MS, Film};
+use pen::{LAYERS, Layer, Pen, Sprite, escape, stroke};
+pub use theme::{Theme, stylesheet};
+
+use crate::Error;
+use crate::scene::geometry::{Fixed, Point};
+use crate::scene::layout::{Layout, Size};
+use crate::scene::motion::{Loss, Micros, Pace};
+use crate::scene::ring;
+
+/// A part of a figure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Panel {
+    /// The nodes, with the messages between them.
+    Cluster,
+    /// The log of each node.
+    Logs,
+    /// A space-time diagram.
+    Lanes,
+}
+
+/// The panels from top to bottom, with their default heights in pixels.
+const PANELS: [(Panel, f64); 3] = [(Panel::Cluster, 340.0), (Panel::Logs, 150.0), (Panel::Lanes, 220.0)];
+
+/// The longest side of a figure, in pixels.
+const MAX_SIDE: f64 = 4_000.0;
+
+/// How a figure is drawn.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Look {
+    /// In pixels; clamped to 280..=4000.
+    pub width: f64,
+    /// In pixels; at least half of the default, which depends on the panels alone.
+    pub height: Option<f64>,
+    /// What it shows.
+    pub panels: Vec<Panel>,
+    /// Its colours.
+    pub theme: Theme,
+    /// A node to highlight.
+    pub selected: Option<NodeId>,
+    /// How messages move.
+    pub pace: Pace,
+    /// The time that the lanes cover. Without it they follow the moment drawn, and mark it with a cursor.
+    pub window: Option<(Time, Time)>,
+}
+
+impl Default for Look {
+    fn default() -> Self {
+        Self {
+            width: 640.0,
+            height: None,
+            panels: vec![Panel::Cluster],
+            theme: Theme::Auto,
+            selected: None,
+            pace: Pace::Smooth,
+            window: None,
+        }
+    }
+}
+
+impl Panel {
+    /// Reads a name. The page's names for its views, `ring` and `log`, work too.
+    ///
+    /// # Errors
+    /// An unknown name.
+    pub fn named(name: &str) -> Result<Self, Error> {
+        match name {
+            "cluster" | "ring" => Ok(Self::Cluster),
+            "logs" | "log" => Ok(Self::Logs),
+            "lanes" => Ok(Self::Lanes),
+            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes"]))),
+        }
+    }
+}
+
+impl Theme {
+    /// Reads a name.
+    ///
+    /// # Errors
+    /// An unknown name.
+    pub fn named(name: &str) -> Result<Self, Error> {
+        match name {
+            "auto" => Ok(Self::Auto),
+            "light" => Ok(Self::Light),
+            "dark" => Ok(Self::Dark),
+            "page" => Ok(Self::Page),
+            _ => Err(Error::Option(unknown("theme", name, ["auto", "light", "dark"]))),
+        }
+    }
+}
+
+impl Look {
+    fn chosen(&self) -> impl Iterator<Item = (Panel, f64)> {
+        PANELS.into_iter().filter(|(panel, _)| self.panels.contains(panel))
+    }
+
+    fn default_height(&self) -> f64 {
+        self.chosen().map(|(_, height)| height).sum()
+    }
+
+    /// The size of the whole figure.
+    #[must_use]
+    pub fn size(&self) -> Size {
+        let within = |value: f64, least: f64| value.max(least).min(MAX_SIDE);
+        let default = self.default_height();
+        Size { width: within(self.width, 280.0), height: within(self.height.unwrap_or(default), default / 2.0) }
+    }
+
+    fn sized(&self) -> impl Iterator<Item = (Panel, Size)> {
+        let size = self.size();
+        let scale = size.height / self.default_height();
+        self.chosen().map(move |(panel, height)| (panel, Size { height: height * scale, ..size }))
+    }
+
+    /// Where the nodes of a view stand; `None` without the cluster panel.
+    #[must_use]
+    pub fn layout(&self, view: &View) -> Option<Layout> {
+        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| cluster::layout(view, size))
+    }
+}
+
+/// All that is drawn of one instant.
+pub(crate) struct Moment<'a> {
+    pub view: &'a View,
+    pub time: Micros,
+    /// Messages lost within `linger` before.
+    pub losses: Vec<Loss>,
+    pub linger: Micros,
+    /// What happened in `window`.
+    pub lanes: &'a Lanes,
+    pub window: (Micros, Micros),
+}
+
+impl Moment<'_> {
+    /// A still picture.
+    pub fn svg(&self, look: &Look) -> String {
+        let (sprites, mut body) = (self.sprites(look), String::new());
+        for layer in LAYERS {
+            for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
+                body.extend(["<g", &sprite.motion.attribute(), ">", &sprite.markup, "</g>"]);
+            }
+        }
+        let mut label = format!("{} at {}", self.view.name, self.clock());
+        for node in ring::nodes(self.view, &cluster::layout(self.view, look.size())) {
+            label.extend([". ", &node.label()]);
+        }
+        document(look, &label, &body)
+    }
+
+    fn clock(&self) -> String {
+        format!("{} ms", Fixed(self.time / 1_000.0, 0))
+    }
+
+    fn sprites(&self, look: &Look) -> Vec<Sprite> {
+        let (mut pen, whole) = (Pen::new(look.theme), look.size());
+        pen.rect(Point::default(), (whole.width, whole.height), 0.0, pen::fill(theme::BACKGROUND));
+        pen.rest(Layer::Ground);
+        for (panel, size) in look.sized() {
+            if pen.top > 0.0 {
+                pen.line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(theme::LINE, 0.6));
+                pen.rest(Layer::Ground);
+            }
+            match panel {
+                Panel::Cluster => cluster::draw(&mut pen, self, size, look),
+                Panel::Logs => logs::draw(&mut pen, self.view, size),
+                Panel::Lanes => lanes::draw(&mut pen, self, size, look.window.is_none()),
+            }
+            pen.top += size.height;
+        }
+        pen.sprites
+    }
+}
+
+fn document(look: &Look, label: &str, body: &str) -> String {
+    let size = look.size();
+    let (width, height) = (Fixed(size.width, 0), Fixed(size.height, 0));
+    let style = if look.theme == Theme::Auto { format!("<style>{}</style>", stylesheet()) } else { String::new() };
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"qs\" width=\"{width}\" height=\"{height}\" \
+         viewBox=\"0 0 {width} {height}\" role=\"img\" aria-label=\"{}\" font-family=\"{}\" direction=\"ltr\" \
+         fill=\"none\" stroke-linecap=\"round\" stroke-linejoin=\"round\">{style}{body}</svg>\n",
+        escape(label),
+        theme::FONT,
+    )
+}

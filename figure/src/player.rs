@@ -1,0 +1,237 @@
+//! How is a figure played?
+//!
+//! The caller owns the clock and the cursor. No call does more than a slice of work: one that is not done says so, and
+//! the caller repeats it. So a figure can run on the main thread of someone else's page.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::{RunError, Scenario};
+use quorumscope_lab::trace::lanes::Lanes;
+use quorumscope_lab::view::View;
+
+use crate::Error;
+use crate::draw::{FRAME_MS, Film, Look, Moment, Panel};
+use crate::recording::{Event, Recording};
+use crate::scene::lanes;
+use crate::scene::motion::{Loss, Micros};
+use crate::script::Script;
+
+/// How far the run is known ahead of the cursor, in milliseconds of playback. It covers the widest window of lanes.
+const AHEAD_MS: f64 = 20_000.0;
+/// One pixel of the lanes, in milliseconds of playback.
+const PIXEL_MS: f64 = 20.0;
+/// How long a lost message leaves a mark, in milliseconds of playback.
+const LINGER_MS: f64 = 900.0;
+/// How many records back such losses are looked for.
+const RECENT: u64 = 256;
+/// The size of the largest animation.
+const MAX_FILM_BYTES: usize = 8 << 20;
+
+/// A run that can be drawn at any time.
+pub struct Figure {
+    script: Script,
+    recording: Recording,
+    /// The lanes drawn last, with their window and the number of records up to its end.
+    lanes: (Lanes, Option<(Time, Time, u64)>),
+    /// A command and the run with it, while that catches up.
+    replay: Option<((Time, String), Recording)>,
+    filming: Option<Filming>,
+}
+
+/// An animation in the making.
+struct Filming {
+    order: (Time, Time, Look),
+    next: Time,
+    film: Film,
+}
+
+impl Figure {
+    /// A figure of which nothing is simulated yet.
+    ///
+    /// # Errors
+    /// Settings that cannot run.
+    pub fn new(script: Script) -> Result<Self, Error> {
+        let recording = Recording::new(&script.scenario)?;
+        Ok(Self { script, recording, lanes: Default::default(), replay: None, filming: None })
+    }
+
+    /// What it plays, with the commands so far.
+    #[must_use]
+    pub fn script(&self) -> &Script {
+        &self.script
+    }
+
+    /// Adds a caption.
+    pub fn caption(&mut self, at: Time, text: &str) {
+        self.script.caption(at, text);
+    }
+
+    /// Simulates one slice. True once `at` can be drawn, or the run has reached [`MAX_RECORDS`](crate::MAX_RECORDS).
+    pub fn prepare(&mut self, at: Time) -> bool {
+        let done = self.recording.extend(Time(at.0.saturating_add(self.span(AHEAD_MS) as u64)));
+        if self.recording.is_full() {
+            self.script.end = self.script.end.min(self.known());
+            self.script.start = self.script.start.min(self.script.end);
+        }
+        done
+    }
+
+    /// How far the run is simulated. Later times are drawn as this one.
+    #[must_use]
+    pub fn known(&self) -> Time {
+        self.recording.known.unwrap_or_default().min(self.script.scenario.until)
+    }
+
+    /// The cursor after so many milliseconds of playback. It hurries while nothing happens, and stops at the next
+    /// caption and at the end.
+    pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
+        self.prepare(at);
+        let Script { scenario, captions, start, end } = &self.script;
+        let said = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
+        let steps = scenario.steps.iter().map(|step| step.at);
+        let (mut last, mut next) = (at.min(*start), self.known());
+        for beat in said.chain(steps).chain(self.events().iter().map(|event| event.at)) {
+            if beat <= at {
+                last = last.max(beat);
+            } else {
+                next = next.min(beat);
+            }
+        }
+        let (speed, time) = (self.script.speed(), at.0 as f64);
+        let silence = speed.silence(time, (last.0 as f64, next.0 as f64), true);
+        let hurried = silence.map_or(time, |end| end.min(time + speed.hurried(real_ms)));
+        let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
+        let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
+        wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
+    }
+
+    /// The state of the cluster.
+    pub fn view(&mut self, at: Time) -> &View {
+        let position = self.recording.timeline.position_at(at.min(self.known()));
+        self.recording.timeline.view_at(position)
+    }
+
+    /// One moment as an SVG document.
+    pub fn frame(&mut self, at: Time, look: &Look) -> String {
+        self.moment(at, look).svg(look)
+    }
+
+    /// Adds one frame to an animated SVG document, and returns the document after the last frame.
+    ///
+    /// # Errors
+    /// An empty span of time, or a document that would exceed 8 MB.
+    pub fn animation(&mut self, from: Time, to: Time, look: &Look) -> Result<Option<String>, Error> {
+        if !self.prepare(to.min(self.script.end)) {
+            return Ok(None);
+        }
+        let to = to.min(self.script.end);
+        if from >= to {
+            return Err(Error::Option("an animation must start before its end and the figure's".into()));
+        }
+        let order = (from, to, look.clone());
+        let begun = self.filming.take().filter(|filming| filming.order == order);
+        let mut filming = begun.unwrap_or(Filming { order, next: from, film: Film::default() });
+        filming.film.add(&self.moment(filming.next, look), look);
+        if filming.film.bytes > MAX_FILM_BYTES {
+            let reached = filming.next.0 / 1_000;
+            return Err(Error::Option(format!("the animation exceeds 8 MB at {reached}ms: end it before that")));
+        }
+        if filming.next >= to {
+            return Ok(Some(filming.film.svg(look, &self.script.scenario.name)));
+        }
+        filming.next = self.advance(filming.next, FRAME_MS).min(to);
+        self.filming = Some(filming);
+        Ok(None)
+    }
+
+    /// The newest sentence about the run.
+    #[must_use]
+    pub fn narration(&self, at: Time) -> &str {
+        self.recording.lines.iter().rfind(|(said, _)| *said <= at).map_or("", |(_, text)| text)
+    }
+
+    /// The events as far as the run is known, in order.
+    #[must_use]
+    pub fn events(&self) -> &[Event] {
+        &self.recording.events
+    }
+
+    /// The steps that could not be carried out.
+    #[must_use]
+    pub fn skipped(&self) -> &[RunError] {
+        &self.recording.skipped
+    }
+
+    /// Adds a step, written as one line of a scenario: `crash = "n1"`. Replays one slice of the run with it, and returns
+    /// true once it has taken effect. Later steps stay. Later captions go, as they may no longer be true.
+    ///
+    /// # Errors
+    /// A step that is invalid or cannot be carried out. The figure stays as it was.
+    pub fn command(&mut self, at: Time, step: &str) -> Result<bool, Error> {
+        let order = (at, step.to_owned());
+        let mut replay = match self.replay.take() {
+            Some((begun, replay)) if begun == order => replay,
+            Some(_) | None => self.with_step(at, step)?,
+        };
+        if !replay.extend(at) {
+            self.replay = Some((order, replay));
+            return Ok(false);
+        }
+        if replay.is_full() {
+            return Err(Error::Command("the figure holds no more records: go back, or reset it".into()));
+        }
+        let number = replay.scenario().steps.partition_point(|step| step.at <= at) as u64;
+        if let Some(error) = replay.skipped.iter().find(|error| error.number == number) {
+            return Err(Error::Command(error.message.clone()));
+        }
+        self.script.scenario = replay.scenario().clone();
+        self.script.captions.retain(|(caption, _)| *caption <= at);
+        self.script.end = self.script.end.max(self.script.settled(at));
+        (self.recording, self.lanes.1, self.filming) = (replay, None, None);
+        Ok(true)
+    }
+
+    fn with_step(&self, at: Time, step: &str) -> Result<Recording, Error> {
+        if step.contains('\n') {
+            return Err(Error::Command("a command is one line, such as crash = \"n1\"".into()));
+        }
+        let text = format!("{}\n[[step]]\nat = '{}us'\n{step}", self.script.scenario.to_toml(), at.0);
+        let scenario = Scenario::from_toml(&text).map_err(|error| Error::Command(error.message))?;
+        Ok(Recording::new(&scenario)?)
+    }
+
+    /// The fragment of an address that opens this run in the page, at this time.
+    #[must_use]
+    pub fn link(&self, at: Time) -> String {
+        share::encode(&Link { cursor: at, ..Link::to(self.script.scenario.clone()) })
+    }
+
+    /// How much time fits into the lanes, in microseconds.
+    #[must_use]
+    pub fn lanes_span(&self, look: &Look) -> Micros {
+        self.span((look.size().width * PIXEL_MS).min(AHEAD_MS))
+    }
+
+    fn span(&self, real_ms: f64) -> Micros {
+        self.script.speed().span(real_ms)
+    }
+
+    fn moment(&mut self, at: Time, look: &Look) -> Moment<'_> {
+        let at = at.min(self.known());
+        let (time, linger) = (at.0 as f64, self.span(LINGER_MS));
+        let window = match look.window {
+            Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
+            None => lanes::window(time, self.lanes_span(look), 0.0),
+        };
+        let timeline = &mut self.recording.timeline;
+        let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
+        let key = Some((from, to, timeline.position_at(to)));
+        if look.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
+            self.lanes = (timeline.lanes(from, to), key);
+        }
+        let position = timeline.position_at(at);
+        let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
+        let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
+        Moment { view: timeline.view_at(position), time, losses, linger, lanes: &self.lanes.0, window }
+    }
+}

@@ -1,0 +1,147 @@
+//! How is a run simulated a little at a time, and what is kept of it?
+
+use quorumscope_core::record::Body;
+use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
+use quorumscope_lab::trace::narrate::{self, Weight};
+use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
+
+/// A figure stops after so many records. Five idle Raft nodes take about two minutes to make them.
+pub const MAX_RECORDS: u64 = 100_000;
+
+/// Events in one slice of work, without and with signatures to verify.
+const SLICE: (u32, u32) = (128, 6);
+
+/// Something in a run that a host page may react to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// When.
+    pub at: Time,
+    /// Where, if at one node.
+    pub node: Option<NodeId>,
+    /// What.
+    pub kind: EventKind,
+    /// The same in words.
+    pub text: String,
+}
+
+/// What an [`Event`] reports.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EventKind {
+    /// A node began to lead this term.
+    Election(Term),
+    /// The entry of this index and term was committed.
+    Commit(LogIndex, Term),
+    /// The property of this name was violated.
+    Violation(String),
+    /// A fault began or ended.
+    Fault,
+    /// The epoch or the protocol changed.
+    Change,
+}
+
+/// A run and its records so far.
+pub(crate) struct Recording {
+    run: Run,
+    pub timeline: Timeline,
+    /// All records up to this time are there.
+    pub known: Option<Time>,
+    /// The narration, in order.
+    pub lines: Vec<(Time, String)>,
+    pub events: Vec<Event>,
+    pub skipped: Vec<RunError>,
+}
+
+impl Recording {
+    pub fn new(scenario: &Scenario) -> Result<Self, ScenarioError> {
+        let mut run = Run::new(scenario)?;
+        // After a command, or with another seed, a step may name a leader that does not exist.
+        run.set_forgiving(true);
+        Ok(Self {
+            run,
+            timeline: Timeline::new(),
+            known: None,
+            lines: Vec::new(),
+            events: Vec::new(),
+            skipped: Vec::new(),
+        })
+    }
+
+    pub fn scenario(&self) -> &Scenario {
+        self.run.scenario()
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.timeline.len() >= MAX_RECORDS
+    }
+
+    /// Simulates one slice. True once there is nothing more to do up to `until`.
+    pub fn extend(&mut self, until: Time) -> bool {
+        if self.known >= Some(until) || self.is_full() {
+            return true;
+        }
+        let is_due = |run: &Run| run.next_at().is_some_and(|at| at <= until);
+        for _ in 0..if self.scenario().protocol.signs() { SLICE.1 } else { SLICE.0 } {
+            if is_due(&self.run) {
+                self.run.step();
+            }
+        }
+        self.take();
+        let next = self.run.next_at().filter(|at| *at <= until);
+        self.known = next.map_or(Some(until), |at| at.0.checked_sub(1).map(Time));
+        if self.is_full() {
+            self.say(self.known.unwrap_or_default(), format!("The figure ends here: it holds {MAX_RECORDS} records"));
+        }
+        next.is_none()
+    }
+
+    fn take(&mut self) {
+        let (records, marks) = (self.timeline.len(), self.timeline.marks().len());
+        self.timeline.push(self.run.take_records());
+        for position in records..self.timeline.len() {
+            if let Some((at, line)) = self.line(position).filter(|(_, line)| line.weight == Weight::Headline) {
+                self.say(at, line.text);
+            }
+        }
+        let events: Vec<_> = self.timeline.marks().iter().skip(marks).filter_map(|mark| self.event(mark)).collect();
+        self.events.extend(events);
+        for (at, error) in self.run.take_skipped() {
+            self.say(at, format!("Skipped {error}"));
+            self.skipped.push(error);
+        }
+    }
+
+    fn say(&mut self, at: Time, text: String) {
+        self.lines.insert(self.lines.partition_point(|(other, _)| *other <= at), (at, text));
+    }
+
+    fn line(&self, position: u64) -> Option<(Time, narrate::Line)> {
+        let record = self.timeline.record(position)?;
+        Some((
+            record.at,
+            narrate::line(record, self.scenario().protocol, |id| self.timeline.record(self.timeline.find(id)?))?,
+        ))
+    }
+
+    fn event(&self, &Mark { at, position, node, kind }: &Mark) -> Option<Event> {
+        let position = position.checked_sub(1)?;
+        let mut text = self.line(position).map(|(_, line)| line.text).unwrap_or_default();
+        let kind = match (kind, &self.timeline.record(position)?.body) {
+            (MarkKind::Leader, _) => {
+                let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
+                let term = quorumscope_lab::trace::face::term(self.scenario().protocol, band.epoch, band.term);
+                text = format!("{} leads in {term}", band.leader);
+                EventKind::Election(band.term)
+            }
+            (_, Body::Decided { index, term }) => {
+                text = format!("Entry {} is committed", index.0);
+                EventKind::Commit(*index, *term)
+            }
+            (_, Body::Violated { property, .. }) => EventKind::Violation(property.clone()),
+            (MarkKind::Crash | MarkKind::Restart | MarkKind::Lie | MarkKind::Fault, _) => EventKind::Fault,
+            (MarkKind::Switch | MarkKind::Return | MarkKind::Epoch, _) => EventKind::Change,
+            (MarkKind::Election | MarkKind::Commit | MarkKind::Violation | MarkKind::Gap, _) => return None,
+        };
+        Some(Event { at, node, kind, text })
+    }
+}

@@ -1,0 +1,167 @@
+//! What does an author write?
+//!
+//! A scenario or the name of one, options that override it, and captions. A caption is a comment line,
+//! `#: 600ms The network splits.`, so the text stays a valid scenario.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, read_span};
+use toml::de::DeTable;
+
+use crate::speed::{Speed, latency};
+use crate::{Error, named};
+
+/// The end of the run behind a figure. It leaves time to go on by hand, here or in the page.
+const LONG: Time = Time(600_000_000);
+
+/// A figure plays up to its scenario's `until` if that is no later than this.
+const SHORT: Time = Time(60_000_000);
+
+/// What overrides a scenario.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The protocol's name. If the scenario has none either: `raft`.
+    pub protocol: Option<String>,
+    /// The number of nodes. If the scenario has none either: five, or four of a Byzantine protocol.
+    pub nodes: Option<u64>,
+    /// The seed.
+    pub seed: Option<u64>,
+    /// Where playback starts.
+    pub start: Option<Time>,
+    /// Where playback ends.
+    pub end: Option<Time>,
+}
+
+/// A scenario and how to present it.
+#[derive(Clone, Debug)]
+pub struct Script {
+    /// The scenario, without its expectations: a figure does not show them.
+    pub scenario: Scenario,
+    /// Captions, in order of time.
+    pub captions: Vec<(Time, String)>,
+    /// Where playback starts.
+    pub start: Time,
+    /// Where playback ends.
+    pub end: Time,
+}
+
+/// Reads a time such as `1.5s` or `600ms`.
+///
+/// # Errors
+/// Anything else.
+pub fn read_time(text: &str) -> Result<Time, Error> {
+    read_span(text).map(|span| Time(span.0)).map_err(Error::Option)
+}
+
+impl Script {
+    /// Reads TOML, or takes the scenario of a name. An empty source is a fresh cluster.
+    ///
+    /// # Errors
+    /// An unknown name, an invalid scenario, or options that do not fit it.
+    pub fn read(source: &str, options: &Options) -> Result<Self, Error> {
+        let word = source.trim();
+        let is_name = !word.is_empty() && !word.contains(['=', '#', '[', '\n']);
+        let named = is_name.then(|| named::find(word)).transpose()?;
+        let text = named.map_or_else(|| source.into(), named::Named::text);
+        let (mut scenario, has_until) = overridden(&text, options)?;
+        let until = scenario.until;
+        scenario.expect.clear();
+        scenario.until = until.max(LONG);
+        let mut script = Self { scenario, captions: Vec::new(), start: Time(0), end: Time(0) };
+        // Built-in captions describe one run only.
+        let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
+        if named.is_none_or(|named| named.page == 0 && !changed) {
+            script.read_captions(&text)?;
+        }
+
+        let first_caption = script.captions.first().map(|(at, _)| *at);
+        let key = named.and_then(|named| named.key().or(first_caption)).unwrap_or_default();
+        let lead = Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
+        script.start = options.start.unwrap_or(if options.end.is_some_and(|end| end <= lead) { Time(0) } else { lead });
+        let waits = script.scenario.steps.iter().any(|step| step.wait.is_some());
+        let plays_all = (waits || (has_until && !is_name)) && script.start < until && until <= SHORT;
+        script.end = options.end.unwrap_or(if plays_all { until } else { script.settled(script.start) });
+        if script.end > script.scenario.until || script.start >= script.scenario.until {
+            let seconds = script.scenario.until.0 / 1_000_000;
+            return Err(Error::Option(format!("the run ends at {seconds}s: choose an earlier time")));
+        }
+        if script.start >= script.end {
+            return Err(Error::Option("the end must be later than the start".into()));
+        }
+        Ok(script)
+    }
+
+    /// A moment for a still picture: the middle caption, or else the end.
+    #[must_use]
+    pub fn poster(&self) -> Time {
+        let middle = self.captions.get(self.captions.len() / 2);
+        middle.map_or(self.end, |(at, _)| *at).max(self.start).min(self.end)
+    }
+
+    pub(crate) fn speed(&self) -> Speed {
+        Speed::suiting(latency(&self.scenario))
+    }
+
+    /// A time by which the cluster has usually reacted to all steps, and to something done at `after`.
+    pub(crate) fn settled(&self, after: Time) -> Time {
+        let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
+        let timeouts = if self.scenario.protocol.signs() { 2_000_000 } else { 700_000 };
+        let settled = Time(last.0 + timeouts + 30 * latency(&self.scenario) as u64);
+        self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
+    }
+
+    pub(crate) fn caption(&mut self, at: Time, text: &str) {
+        let place = self.captions.partition_point(|(other, _)| *other <= at);
+        self.captions.insert(place, (at, text.into()));
+    }
+
+    fn read_captions(&mut self, text: &str) -> Result<(), ScenarioError> {
+        for (number, line) in (1..).zip(text.lines()) {
+            let Some(line) = line.trim().strip_prefix("#:").map(str::trim) else { continue };
+            // Other tools use this prefix too, as in `#:schema`.
+            if !line.starts_with(|letter: char| letter.is_ascii_digit()) {
+                continue;
+            }
+            let error = |message| ScenarioError { line: Some(number), message };
+            let form = || error("a caption needs a time and a text: #: 600ms The network splits.".into());
+            let (at, caption) = line.split_once(' ').ok_or_else(form)?;
+            self.caption(Time(read_span(at).map_err(error)?.0), caption.trim());
+        }
+        Ok(())
+    }
+}
+
+/// Reads a scenario with options in the place of its own keys, and says whether it has `until`. The text is edited
+/// rather than the result, so that the reader checks every step against the new protocol and nodes.
+fn overridden(text: &str, options: &Options) -> Result<(Scenario, bool), Error> {
+    let Some(Ok(table)) = (text.len() <= MAX_DOCUMENT_BYTES).then(|| DeTable::parse(text)) else {
+        // The reader says what is wrong.
+        return Ok((Scenario::from_toml(text)?, false));
+    };
+    let find = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
+    let chosen = options.protocol.as_deref().map(scenario::protocol).transpose().map_err(Error::Option)?;
+    let written = || scenario::protocol(find("protocol")?.1.get_ref().as_str()?).ok();
+    let signs = chosen.or_else(written).is_some_and(|protocol| protocol.signs());
+    let keys = [
+        ("protocol", chosen.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
+        ("nodes", options.nodes.map(|nodes| nodes.to_string()), if signs { "4" } else { "5" }),
+        ("seed", options.seed.map(|seed| seed.to_string()), "1"),
+    ];
+    let (mut edited, mut added, mut removed) = (String::new(), 0, Vec::new());
+    for (name, option, default) in keys {
+        if option.is_some() || find(name).is_none() {
+            edited.extend([name, " = ", option.as_deref().unwrap_or(default), "\n"]);
+            added += 1;
+            removed.extend(find(name).map(|(key, value)| key.span().start..value.span().end));
+        }
+    }
+    for (at, letter) in text.char_indices().skip_while(|(_, letter)| *letter == '\u{feff}') {
+        if letter == '\n' || !removed.iter().any(|span| span.contains(&at)) {
+            edited.push(letter);
+        }
+    }
+    let scenario = Scenario::from_toml(&edited).map_err(|error| match error.line {
+        Some(line) if line <= added => Error::Option(error.message),
+        line => Error::Scenario(ScenarioError { line: line.map(|line| line - added), ..error }),
+    })?;
+    Ok((scenario, find("until").is_some()))
+}

@@ -1,0 +1,194 @@
+//! Do figures show the run that the laboratory computes, as valid SVG, whatever an author writes?
+
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, share};
+use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::view::{Liveness, View};
+use roxmltree::{Document, Node};
+
+use crate::{Error, EventKind, Figure, Look, Options, Panel, Script, Theme, names, scenarios};
+
+const PROPOSAL: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
+
+fn ms(millis: u64) -> Time {
+    Time(millis * 1_000)
+}
+
+fn prepared(source: &str, at: Time) -> Figure {
+    let mut figure = Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source);
+    while !figure.prepare(at) {}
+    figure
+}
+
+fn command(figure: &mut Figure, at: Time, step: &str) -> Result<(), Error> {
+    while !figure.command(at, step)? {}
+    Ok(())
+}
+
+fn all_panels() -> Look {
+    Look { panels: vec![Panel::Cluster, Panel::Logs, Panel::Lanes], ..Look::default() }
+}
+
+fn texts(svg: &str) -> Vec<String> {
+    let document = Document::parse(svg).expect("well-formed XML");
+    document
+        .descendants()
+        .filter(|node| node.has_tag_name("text"))
+        .filter_map(|node| Some(node.text()?.into()))
+        .collect()
+}
+
+/// The view that the page would show.
+fn view_of(scenario: &Scenario, at: Time) -> View {
+    let (mut run, mut timeline) = (Run::new(scenario).expect("it can run"), Timeline::new());
+    run.run_until(at);
+    timeline.push(run.take_records());
+    timeline.view_at(u64::MAX).clone()
+}
+
+#[test]
+fn every_protocol_is_drawn_as_the_laboratory_runs_it() {
+    for protocol in ProtocolName::ALL {
+        let mut figure = prepared(&format!("protocol = '{}'\n{PROPOSAL}", protocol.name()), ms(1_200));
+        assert_eq!(view_of(&figure.script().scenario, ms(720)), *figure.view(ms(720)));
+        let texts = texts(&figure.frame(ms(1_200), &all_panels()));
+        assert_eq!(texts.iter().filter(|text| *text == "n4").count(), 3, "once in each panel: {texts:?}");
+        assert!(texts.iter().any(|text| text == "x=1"), "{texts:?}");
+        assert!(figure.events().iter().any(|event| matches!(event.kind, EventKind::Commit(..))));
+    }
+}
+
+#[test]
+fn every_scenario_and_every_page_of_a_lesson_has_a_name() {
+    assert_eq!(names().count(), scenarios::all().count());
+    for (name, built) in names().zip(scenarios::all()) {
+        let read = |name: &str| Script::read(name, &Options::default());
+        assert_eq!(read(name).expect(name).scenario.name, built.title);
+        for page in 1..=built.lesson.len() + 1 {
+            assert_eq!(read(&format!("{name}/{page}")).is_ok(), page <= built.lesson.len(), "{name}/{page}");
+        }
+    }
+}
+
+#[test]
+fn a_violation_is_an_event_and_is_drawn() {
+    let mut figure = prepared("split-brain/4", ms(1_600));
+    let event = figure.events().iter().find(|event| matches!(event.kind, EventKind::Violation(_)));
+    let at = event.expect("two of five are no quorum").at;
+    assert!(figure.frame(at, &Look::default()).contains(">Violated: "));
+    assert!(!figure.frame(Time(at.0 - 1), &Look::default()).contains(">Violated: "));
+}
+
+#[test]
+fn options_replace_keys_and_errors_keep_their_lines() {
+    let options = Options { protocol: Some("paxos".into()), nodes: Some(3), seed: Some(9), ..Options::default() };
+    let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";
+    let Scenario { protocol, nodes, seed, about, .. } = Script::read(text, &options).expect("it is valid").scenario;
+    assert_eq!((protocol.name(), nodes.len(), seed, about.as_str()), ("paxos", 3, 9, "nodes = 7"));
+    for (more, line) in [("[[step]]\nat = '1s'\ncrash = 'n5'", 9), ("#: 2 Too early", 7), ("\nuntil = ", 8)] {
+        let error = Script::read(&format!("{text}{more}"), &options).expect_err(more);
+        assert!(error.to_string().starts_with(&format!("line {line}: ")), "{error}");
+    }
+    assert!(matches!(Script::read("", &Options { nodes: Some(0), ..options }), Err(Error::Option(_))));
+}
+
+#[test]
+fn playback_stops_at_each_caption_and_hurries_through_silence() {
+    let mut figure = prepared("until = '5s'\n#: 3s Later\n#: 1234us Sooner", Time(0));
+    let (mut at, mut visited) = (Time(0), Vec::new());
+    while at < ms(5_000) {
+        at = figure.advance(at, 20.0);
+        visited.push(at);
+        assert!(visited.len() < 1_500, "30 seconds of playback reach only {at:?}");
+    }
+    assert!(visited.contains(&Time(1_234)) && visited.contains(&ms(3_000)));
+    assert_eq!(figure.advance(at, 20.0), ms(5_000));
+    let elected = figure.events()[0].at;
+    let slow = visited.iter().filter(|at| at.0.abs_diff(elected.0) < 5_000).count();
+    assert!(slow >= 40, "10 ms around the election take {slow} frames");
+    assert!(figure.narration(elected).contains("became leader"));
+}
+
+#[test]
+fn a_command_changes_the_future_and_the_link_opens_it() {
+    let mut figure = prepared("#: 100ms Stays\n#: 2s Goes", ms(2_000));
+    let (past, leader) = (figure.view(ms(799)).clone(), figure.view(ms(800)).leader().expect("a leader"));
+    command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
+    while !figure.prepare(ms(1_600)) {}
+    assert_eq!(*figure.view(ms(799)), past);
+    assert_eq!(figure.view(ms(800)).nodes.get(&leader).map(|node| node.liveness), Some(Liveness::Crashed));
+    assert_eq!(figure.events().iter().filter(|event| matches!(event.kind, EventKind::Election(_))).count(), 2);
+    assert_eq!(figure.script().captions, [(ms(100), "Stays".into())]);
+    let link = share::decode(&figure.link(ms(1_600))).expect("a link");
+    assert_eq!(view_of(&link.scenario, link.cursor), *figure.view(ms(1_600)));
+}
+
+#[test]
+fn a_refused_command_changes_nothing() {
+    let mut figure = prepared("split-brain", ms(10));
+    let before = figure.link(ms(10));
+    for step in ["crash = 'leader'", "crash = 'n9'", "", "heal = true\n[rules]"] {
+        assert!(matches!(command(&mut figure, ms(10), step), Err(Error::Command(_))), "{step}");
+        assert_eq!(figure.link(ms(10)), before);
+    }
+}
+
+#[test]
+fn text_of_an_author_cannot_become_markup() {
+    let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL.replace("'x'", "'<a>'"));
+    let svg = prepared(&source, ms(900)).frame(ms(900), &Look { theme: Theme::Page, ..all_panels() });
+    assert!(texts(&svg).contains(&"<a>=1".into()));
+    for node in Document::parse(&svg).expect("well-formed XML").descendants().filter(Node::is_element) {
+        assert!(["svg", "g", "path", "rect", "circle", "text"].contains(&node.tag_name().name()));
+        assert!(!node.has_attribute("style") && !node.has_attribute("id"));
+    }
+}
+
+#[test]
+fn nodes_stay_apart_and_inside_at_any_size() {
+    for count in [1, 2, 3, 4, 7, 9, 25] {
+        let mut figure = prepared(&format!("nodes = {count}"), Time(0));
+        for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
+            let look = Look { width, height, ..all_panels() };
+            assert!(texts(&figure.frame(Time(u64::MAX), &look)).contains(&NodeId(count).to_string()));
+            let layout = look.layout(figure.view(Time(0))).expect("a cluster");
+            for (id, at) in layout.nodes() {
+                let margins = [at.x, at.y, layout.size.width - at.x, layout.size.height - at.y];
+                assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {look:?}");
+                assert!(layout.nodes().all(|(other, there)| other == id || at.distance(there) > 2.0 * layout.radius));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_animation_runs_from_its_first_frame_to_its_last() {
+    let (mut figure, look) = (prepared("leader-crash", Time(0)), all_panels());
+    let mut calls = core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &look).expect("it is short"));
+    let svg = calls.find_map(|svg| svg).expect("it ends");
+    let document = Document::parse(&svg).expect("well-formed XML");
+    for node in document.descendants().filter(|node| node.has_attribute("keyTimes")) {
+        let list = |name| node.attribute(name).expect(name).split(';');
+        assert!(list("keyTimes").is_sorted() && list("keyTimes").count() == list("values").count());
+    }
+    let at_first: fn(Node<'_, '_>) -> bool = |group| group.has_attribute("display");
+    let at_last: fn(Node<'_, '_>) -> bool =
+        |group| group.children().any(|child| child.attribute("values").is_some_and(|values| values.ends_with("none")));
+    for (at, is_hidden) in [(ms(600), at_first), (ms(900), at_last)] {
+        let shown = document.descendants().filter(|node| node.has_tag_name("text") && !node.ancestors().any(is_hidden));
+        let mut shown: Vec<_> = shown.filter_map(|node| node.text()).collect();
+        let mut still = texts(&figure.frame(at, &look));
+        shown.sort_unstable();
+        still.sort_unstable();
+        assert_eq!(shown, still);
+    }
+}
+
+#[test]
+fn a_busy_run_is_simulated_in_slices_and_ends_at_the_limit() {
+    let mut figure = prepared("nodes = 9\nuntil = '60s'\n[protocol-config]\nheartbeat = '1ms'", Time(0));
+    let slices = core::iter::repeat_with(|| figure.prepare(ms(60_000))).take_while(|done| !done).count();
+    let end = figure.script().end;
+    assert!(slices > 50 && end < ms(10_000), "{slices} slices up to {end:?}");
+    assert!(figure.narration(end).starts_with("The figure ends here"));
+}
