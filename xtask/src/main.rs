@@ -8,6 +8,7 @@
 //! `gate.rs` for what is tested, `page.rs` for what a browser downloads.
 
 mod circles;
+mod element;
 mod events;
 mod gate;
 mod host;

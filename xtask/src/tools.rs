@@ -10,6 +10,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use wasm_bindgen_cli_support::Bindgen;
 
 const NAMES: [&str; 3] = ["wasm-pack", "wasm-bindgen", "wasm-bindgen-test-runner"];
@@ -68,6 +69,19 @@ pub fn bindgen(module: &Path, name: &str) -> Bindgen {
     let mut bindgen = Bindgen::new();
     bindgen.input_path(module).out_name(name).omit_default_module_path(false).remove_name_section(true).demangle(false);
     bindgen
+}
+
+/// Installs the packages of `xtask/package-lock.json`, unless they are installed already.
+pub fn npm() -> Result<()> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock();
+    let folder = place::root().join("xtask");
+    let (wanted, stamp) = (fs::read(folder.join("package-lock.json"))?, folder.join("node_modules/.installed"));
+    if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
+        return Ok(());
+    }
+    place::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&folder))?;
+    Ok(fs::write(stamp, wanted)?)
 }
 
 /// Whether a program of this name is in PATH.

@@ -1,0 +1,216 @@
+// `<quorum-scope>` itself: its options, its poster and its life cycle. It loads the player when a reader sees it.
+// This file is part of the loader, so it stays small. Read next: player.js.
+
+import FRAME_CSS from "./frame.css";
+import { make, sheetOf } from "./dom.js";
+import { FLAGS, OPTIONS, RUN_OPTIONS, checkOptions, heightOf, propertyOf } from "./options.js";
+
+export const TAG = "quorum-scope";
+const METHODS = ["play", "pause", "seek", "reset", "propose", "crash", "restart", "partition", "heal", "export"];
+
+/** Resolves to a module that exports `open(host, frame, signal, fail)`. Each entry point brings its own. */
+let loadPlayer;
+
+// A server has no HTMLElement, and must still be able to import this file.
+class QuorumScope extends (globalThis.HTMLElement ?? Object) {
+  static observedAttributes = OPTIONS;
+
+  #probe = make("span", { class: "probe" }, make("span"));
+  #slot = make("slot");
+  #poster = make("div", { class: "poster" }, this.#slot);
+  #status = make("p", { class: "status", role: "status" });
+  #frame = make("div", { class: "frame", part: "frame", role: "figure" }, this.#poster, this.#status);
+  #size = sheetOf("");
+  #captions = [];
+  #observer;
+  #visible = false;
+  /** The current attempt to run: `{ stop, ready, player?, error? }`. */
+  #run;
+
+  constructor() {
+    super();
+    const root = this.attachShadow({ mode: "open" });
+    root.adoptedStyleSheets = [sheetOf(FRAME_CSS), this.#size];
+    root.append(this.#probe, this.#frame);
+    this.#probe.addEventListener("transitionend", () => this.#followTheme());
+    // Documentation sites turn pages on arrow keys and letters, even after preventDefault().
+    for (const type of ["keydown", "keypress", "keyup"]) {
+      this.addEventListener(type, (event) => event.stopPropagation());
+    }
+  }
+
+  connectedCallback() {
+    // A framework may have set properties before this class was defined. They would hide the accessors.
+    for (const name of [...OPTIONS.map(propertyOf), "captions"].filter((name) => Object.hasOwn(this, name))) {
+      const value = this[name];
+      delete this[name];
+      this[name] = value;
+    }
+    this.#showFrame();
+    if (!globalThis.IntersectionObserver) return;
+    this.#observer ??= new IntersectionObserver((entries) => {
+      this.#visible = entries.at(-1).isIntersecting;
+      this.#followTheme();
+      this.#wake();
+    });
+    this.#observer.observe(this);
+  }
+
+  disconnectedCallback() {
+    // An element that only moves is connected again by then, and keeps its run.
+    queueMicrotask(() => {
+      if (this.isConnected) return;
+      this.#observer?.disconnect();
+      this.#visible = false;
+      this.#discard();
+    });
+  }
+
+  attributeChangedCallback(name, before, after) {
+    if (before === after || !this.isConnected) return;
+    this.#showFrame();
+    if (RUN_OPTIONS.includes(name) || this.#run?.error) return this.#discard();
+    try {
+      if (this.#run) checkOptions(this);
+      this.#run?.player?.refresh();
+    } catch (error) {
+      this.#fail(this.#run, error);
+    }
+  }
+
+  get captions() {
+    return this.#captions;
+  }
+
+  set captions(captions) {
+    // React passes an equal array at every render.
+    if (JSON.stringify(captions ?? []) === JSON.stringify(this.#captions)) return;
+    this.#captions = captions ?? [];
+    this.#discard();
+  }
+
+  get state() {
+    if (!this.#run) return "idle";
+    return this.#run.error ? "error" : (this.#run.player?.state ?? "loading");
+  }
+
+  get time() {
+    return this.#run?.player?.time ?? 0;
+  }
+
+  get source() {
+    return this.#run?.player?.source ?? null;
+  }
+
+  get ready() {
+    return this.#player().then(() => {});
+  }
+
+  #showFrame() {
+    this.#size.replaceSync?.(`:host { height: ${heightOf(this)}px }`);
+    this.#frame.setAttribute("aria-label", this.label ?? "Live figure of a cluster");
+    const image = this.poster && make("img", { loading: "lazy", alt: this.label ?? "", src: this.poster });
+    this.#poster.replaceChildren(image || this.#slot);
+    this.#followTheme();
+  }
+
+  /** Every site marks its dark theme differently, but all of them write in a light colour then. */
+  #followTheme() {
+    const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g) ?? [];
+    const ofPage = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
+    this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : ofPage;
+  }
+
+  #showStatus(text) {
+    this.#status.textContent = text;
+    this.#status.hidden = this.#poster.hidden = Boolean(this.#run?.player);
+    this.#frame.classList.toggle("failed", this.state === "error");
+  }
+
+  #wake() {
+    if (this.#visible) this.#start();
+    this.#run?.player?.setVisible(this.#visible);
+  }
+
+  #start() {
+    if (!this.#run) {
+      const run = (this.#run = { stop: new AbortController() });
+      run.ready = this.#load(run).catch((error) => this.#fail(run, error));
+    }
+    return this.#run;
+  }
+
+  async #load(run) {
+    this.#showStatus("Loading the figure…");
+    const { open } = await loadPlayer();
+    checkOptions(this);
+    run.player = await open(this, this.#frame, run.stop.signal, (error) => this.#fail(run, error));
+    run.stop.signal.throwIfAborted();
+    this.#showStatus("");
+    this.#wake();
+    run.player.begin();
+  }
+
+  async #player() {
+    if (!this.isConnected) throw new Error("Add the figure to the document first.");
+    const run = this.#start();
+    await run.ready;
+    if (run !== this.#run) return this.#player();
+    if (run.error) throw run.error;
+    return run.player;
+  }
+
+  #fail(run, error) {
+    if (run.stop.signal.aborted) return;
+    run.stop.abort();
+    Object.assign(run, { error, player: undefined });
+    this.#showStatus(`This figure cannot run.\n${error.message}`);
+    const detail = { message: error.message };
+    this.dispatchEvent(new CustomEvent("qs-error", { detail, bubbles: true, composed: true }));
+  }
+
+  #discard() {
+    this.#run?.stop.abort();
+    this.#run = undefined;
+    this.#showStatus("");
+    queueMicrotask(() => this.#wake());
+  }
+
+  static {
+    for (const name of METHODS) {
+      this.prototype[name] = async function (...values) {
+        return (await this.#player()).call(name, ...values);
+      };
+    }
+    for (const name of OPTIONS) {
+      Object.defineProperty(this.prototype, propertyOf(name), {
+        get() {
+          const value = this.getAttribute(name);
+          // React 18 writes `autoplay={false}` as autoplay="false".
+          return FLAGS.includes(name) ? value !== null && value !== "false" : value;
+        },
+        set(value) {
+          if ((value ?? false) === false) this.removeAttribute(name);
+          else this.setAttribute(name, value === true ? "" : value);
+        },
+      });
+    }
+  }
+}
+
+/** Defines the element. Returns false on a server, and when another copy of this script came first. */
+export function register(load) {
+  if (!globalThis.customElements || customElements.get(TAG)) return false;
+  loadPlayer = load;
+  customElements.define(TAG, QuorumScope);
+  return true;
+}
+
+/** Appends a new figure to `parent` and returns it. */
+export function create(parent, options = {}) {
+  if (!parent?.appendChild) throw new TypeError("create() needs an element to put the figure in.");
+  const known = [...OPTIONS.map(propertyOf), "captions"];
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown) throw new TypeError(`There is no option "${unknown}". The options are ${known.join(", ")}.`);
+  return parent.appendChild(Object.assign(make(TAG), options));
+}

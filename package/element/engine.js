@@ -1,0 +1,72 @@
+// Finds a figure's scenario and starts the engine. All figures of a page share one engine.
+
+import { Figure } from "engine";
+import { milliseconds } from "./options.js";
+import { Player } from "./player.js";
+import { Run } from "./run.js";
+import { nextTask } from "./slices.js";
+import { WORDS } from "./words.js";
+
+/** The smallest valid module: the magic number and the version. */
+const EMPTY_WASM = [0, 97, 115, 109, 1, 0, 0, 0];
+
+/** Like `fetch`, but every failure is an error that names the address. */
+export async function download(address, signal) {
+  const response = await fetch(address, { signal }).catch(() => null);
+  if (!response?.ok) throw new Error(WORDS.notLoaded(address, response?.status));
+  return response;
+}
+
+async function sourceOf(host, signal) {
+  if (host.src) return (await download(host.src, signal)).text();
+  const id = /^#([^\s:]\S*)$/.exec(host.scenario)?.[1];
+  if (host.scenario && !id) return host.scenario;
+  if (document.readyState === "loading") {
+    await new Promise((resolve) => document.addEventListener("readystatechange", resolve, { once: true }));
+  }
+  const script = id ? host.getRootNode().getElementById(id) : host.querySelector("script");
+  if (id && !script) throw new Error(WORDS.noElement(id));
+  return script?.textContent ?? "";
+}
+
+function newFigure(source, { protocol, nodes, seed, start, end, captions }) {
+  const exact = (time) => (time === null ? null : `${Math.round(milliseconds(time) * 1000)}us`);
+  const marks = captions.map(({ at, text }) => [exact(at), String(text)]);
+  const figure = new Figure(source, { protocol, nodes, seed, start: exact(start), end: exact(end) });
+  for (const [at, text] of marks) figure.mark(at, text);
+  return figure;
+}
+
+/** Shares the result of a job among all callers. After a failure, the next caller tries again. */
+function once(job) {
+  let result;
+  return () => {
+    result ??= job();
+    result.catch(() => (result = undefined));
+    return result;
+  };
+}
+
+/**
+ * Makes the element's `open` function. `start` instantiates the engine. `complete` gets the result of `start` and
+ * loads the second part, if there is one.
+ */
+export function opener(start, complete) {
+  const started = once(async () => {
+    const allowed = await globalThis.WebAssembly?.compile(new Uint8Array(EMPTY_WASM)).catch(() => false);
+    if (!allowed) throw new Error(WORDS.noWasm);
+    return start();
+  });
+  const completed = once(async () => complete?.(await started()));
+
+  return async (host, frame, signal, fail) => {
+    signal.throwIfAborted();
+    const [source] = await Promise.all([sourceOf(host, signal), started()]);
+    // Figures that waited for the engine together each get a task of their own.
+    await nextTask(signal);
+    const run = new Run(() => newFigure(source, host), completed, signal);
+    const player = new Player({ host, source, run, signal, fail });
+    await player.call("mount", frame);
+    return player;
+  };
+}

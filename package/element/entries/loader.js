@@ -1,0 +1,20 @@
+// quorum-scope.js: valid as a classic script and as a module. It fetches the rest from its own folder.
+
+import { watchBlocks } from "../blocks.js";
+import { create, register } from "../element.js";
+
+const PLAYER_FILE = "./quorum-scope.figure.js";
+// A module has no currentScript, and resolves a relative import by itself.
+const ownAddress = globalThis.document?.currentScript?.src;
+
+async function fetchPlayer() {
+  if (ownAddress?.startsWith("file:")) {
+    throw new Error("A page opened from disk needs quorum-scope.standalone.js instead of quorum-scope.js.");
+  }
+  return import(ownAddress ? new URL(PLAYER_FILE, ownAddress).href : PLAYER_FILE).catch((cause) => {
+    throw new Error("quorum-scope.figure.js did not load. It must be in the folder of quorum-scope.js.", { cause });
+  });
+}
+
+if (register(fetchPlayer)) watchBlocks();
+globalThis.Quorumscope ??= { create };

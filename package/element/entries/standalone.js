@@ -1,0 +1,8 @@
+// quorum-scope.standalone.js: one classic script with everything inside, for pages opened from disk.
+
+import { watchBlocks } from "../blocks.js";
+import { create, register } from "../element.js";
+import { open } from "./inline.js";
+
+if (register(async () => ({ open }))) watchBlocks();
+globalThis.Quorumscope ??= { create };

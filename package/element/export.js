@@ -1,0 +1,82 @@
+// Turns a run into files. The engine draws the vectors; the browser rasterises and encodes them.
+
+import { make } from "./dom.js";
+import { listOf, milliseconds } from "./options.js";
+import { inSlices, nextTask } from "./slices.js";
+import { WORDS } from "./words.js";
+
+const PIXEL_RATIO = 2;
+const VIDEO_TYPES = ["video/mp4;codecs=avc1", "video/webm;codecs=vp9", "video/webm", "video/mp4"];
+const VIDEO_FRAME_MS = 1000 / 30;
+/** Two minutes. The recorder keeps the whole video in memory. */
+const VIDEO_FRAMES_MAX = 3600;
+
+const svgFile = (svg) => new Blob([svg], { type: "image/svg+xml" });
+
+const FORMATS = {
+  svg: (figure, { at, look }) => svgFile(figure.frame(at, look)),
+  lanes: (figure, { from, to, look }) => svgFile(figure.frame(to, { ...look, panels: "lanes", from, to })),
+  async png(figure, { at, look }) {
+    const canvas = await paint(figure.frame(at, look));
+    return new Promise((resolve) => canvas.toBlob(resolve));
+  },
+  async animation(figure, { from, to, look }, signal) {
+    return svgFile(await inSlices(signal, () => figure.animation(from, to, look)));
+  },
+  video: recordVideo,
+  toml: (figure) => new Blob([figure.toml()], { type: "application/toml" }),
+};
+
+/** Resolves to a Blob. element.d.ts describes the formats and the options. */
+export async function exportFigure(figure, format, options, removed) {
+  if (!Object.hasOwn(FORMATS, format)) throw new Error(WORDS.noFormat(format, Object.keys(FORMATS)));
+  const signal = AbortSignal.any([removed, options.signal ?? removed]);
+  const { width = 720, height, panels, theme } = options;
+  const look = { width, height, panels: listOf(String(panels)).join(" "), theme };
+  const { end } = figure.info();
+  const [at, from, to] = [options.at, options.from, options.to].map((time) => Math.min(milliseconds(time), end));
+  const isStretch = ["lanes", "animation", "video"].includes(format);
+  if (isStretch && from >= to) throw new Error(WORDS.noStretch);
+  await inSlices(signal, () => figure.prepare(isStretch ? to : at));
+  return FORMATS[format](figure, { ...options, at, from, to, look }, signal);
+}
+
+/** Draws an SVG on a canvas, or on a new one of its size. */
+async function paint(svg, canvas) {
+  const image = make("img", { src: `data:image/svg+xml,${encodeURIComponent(svg)}` });
+  await image.decode();
+  canvas ??= make("canvas", { width: image.width * PIXEL_RATIO, height: image.height * PIXEL_RATIO });
+  canvas.getContext("2d").drawImage(image, 0, 0, canvas.width, canvas.height);
+  return canvas;
+}
+
+/** MediaRecorder stamps frames with the wall clock, so a recording takes as long as the video plays. */
+async function recordVideo(figure, { from, to, look, speed, onProgress }, signal) {
+  const mimeType = VIDEO_TYPES.find((type) => globalThis.MediaRecorder?.isTypeSupported(type));
+  if (!mimeType) throw new Error(WORDS.noVideo);
+  const times = [from];
+  await inSlices(signal, () => {
+    times.push(Math.min(figure.advance(times.at(-1), VIDEO_FRAME_MS * speed), to));
+    if (times.length > VIDEO_FRAMES_MAX) throw new Error(WORDS.longVideo);
+    return times.at(-1) >= to;
+  });
+  const canvas = await paint(figure.frame(from, look));
+  const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
+  const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
+  const show = (time) => Promise.all([paint(figure.frame(time, look), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
+  // The last picture stays for a second: the encoder drops the frames that it has not finished when it stops.
+  times.push(...Array(30).fill(to));
+  recorder.start();
+  try {
+    for (const [index, time] of times.entries()) {
+      await show(time);
+      onProgress?.((index + 1) / times.length);
+    }
+  } finally {
+    recorder.stop();
+    recorder.stream.getTracks().forEach((track) => track.stop());
+  }
+  const video = await recorded;
+  if (!video.size) throw new Error(WORDS.noVideo);
+  return video;
+}

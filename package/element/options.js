@@ -1,0 +1,49 @@
+// The options of a figure. Each is an attribute, a property, an option of `create` and a key of a code block.
+
+/** A change of one of these starts a new run. */
+export const RUN_OPTIONS = ["scenario", "src", "protocol", "nodes", "seed", "start", "end"];
+export const FLAGS = ["autoplay", "loop"];
+const LOOK_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster", "label", "page"];
+export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...LOOK_OPTIONS];
+
+/** Heights in CSS pixels. They depend on no scenario, so a figure can reserve its space before it loads. */
+const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, cluster: 340, logs: 150 };
+const CONTROLS_HEIGHT = 160;
+const CHOICES = {
+  panels: Object.keys(PANEL_HEIGHTS),
+  theme: ["auto", "light", "dark"],
+  "pause-at": ["caption", "election", "commit", "fault", "violation", "none"],
+};
+const RANGES = { speed: [0.01, 1000], height: [300, 4000] };
+
+export const propertyOf = (attribute) => attribute.replace(/-(.)/, (_, letter) => letter.toUpperCase());
+export const listOf = (text) => text?.match(/[^\s,]+/g) ?? [];
+
+/** The height of a whole figure, in CSS pixels. */
+export function heightOf({ height, panels }) {
+  const [least, most] = RANGES.height;
+  const pictures = listOf(panels).reduce((sum, panel) => sum + (PANEL_HEIGHTS[panel] ?? 0), 0);
+  const wanted = Number(height) || (pictures || PANEL_HEIGHTS.ring) + CONTROLS_HEIGHT;
+  return Math.min(Math.max(wanted, least), most);
+}
+
+/** Reads `1500`, `"1500ms"` or `"1.5s"` as milliseconds. */
+export function milliseconds(time) {
+  const [, number, unit] = /^(\d*\.?\d+)\s*(ms|s)?$/.exec(time) ?? [];
+  if (!number) throw new Error(`"${time}" is not a time. Write it like 600ms or 1.5s.`);
+  return number * (unit === "s" ? 1000 : 1);
+}
+
+/** Throws if an option that the engine does not read has a wrong value. */
+export function checkOptions(element) {
+  const unknown = element.getAttribute("data-unknown");
+  if (unknown) throw new Error(`There is no option "${unknown}". The options are ${OPTIONS.join(", ")}.`);
+  for (const [name, choices] of Object.entries(CHOICES)) {
+    const wrong = listOf(element.getAttribute(name)).find((word) => !choices.includes(word));
+    if (wrong) throw new Error(`${name} cannot be "${wrong}". Choose from ${choices.join(", ")}.`);
+  }
+  for (const [name, [least, most]] of Object.entries(RANGES)) {
+    const value = Number(element.getAttribute(name) ?? least);
+    if (!(value >= least && value <= most)) throw new Error(`${name} must be a number from ${least} to ${most}.`);
+  }
+}

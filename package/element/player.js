@@ -1,0 +1,310 @@
+// Plays one run: the clock, the stops, the commands and the events. It computes only while the figure is in view, or
+// when a method asks it to. Read next: view.js.
+
+import { exportFigure } from "./export.js";
+import { listOf, milliseconds } from "./options.js";
+import { isTrap } from "./run.js";
+import { View } from "./view.js";
+import { WORDS } from "./words.js";
+
+/** A late frame advances the run by at most this much real time, so that the reader misses nothing. */
+const FRAME_MS_MAX = 100;
+/** How long a caption stays when the run does not stop for it. */
+const READING_MS_PER_LETTER = 60;
+
+const nodeName = (node) => (typeof node === "number" ? `n${node}` : node);
+const quote = JSON.stringify;
+
+export class Player {
+  state = "paused";
+  time = 0;
+  #host;
+  #run;
+  #signal;
+  #fail;
+  #view;
+  #info;
+  #marks = [];
+  /** Whether the run is simulated to its end. */
+  #complete = false;
+  /** Whether the figure still shows its opening picture. Play then begins at the start. */
+  #opening = false;
+  /** The text that replaces the narration: `{ text, remaining }`, with the real milliseconds that it stays. */
+  #caption;
+  /** Whether a frame has trapped before. A second trap is a real error. */
+  #restored = false;
+  #visible = false;
+  #request;
+  #lastFrame;
+  #queue = Promise.resolve();
+  #pending = 0;
+  #reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
+
+  constructor({ host, source, run, signal, fail }) {
+    this.source = source;
+    this.#host = host;
+    this.#run = run;
+    this.#signal = signal;
+    this.#fail = fail;
+    signal.addEventListener("abort", () => {
+      cancelAnimationFrame(this.#request);
+      this.#view?.remove();
+    });
+  }
+
+  get #figure() {
+    return this.#run.figure;
+  }
+
+  /** Simulates up to the first picture and shows it. */
+  async mount(frame) {
+    this.#run.reset();
+    this.#info = this.#figure.info();
+    this.#opening = !this.#autoplays() && this.#host.start === null;
+    await this.#moveTo(this.#opening ? this.#info.poster : this.#info.start);
+    this.#view ??= new View(this.#host, frame, this);
+  }
+
+  /** Tells the page that the figure is ready, and plays it if the author asked for that. */
+  begin() {
+    if (this.#autoplays()) this.call("play").catch(this.#fail);
+    const { name, protocol, nodes, start, end } = this.#info;
+    this.#emit("ready", { name, protocol, nodes, start, end });
+  }
+
+  setVisible(visible) {
+    this.#visible = visible;
+    this.#lastFrame = undefined;
+    this.refresh();
+  }
+
+  /** Asks for a frame. */
+  refresh() {
+    cancelAnimationFrame(this.#request);
+    if (!this.#visible || this.#pending || this.#signal.aborted) return;
+    this.#request = requestAnimationFrame((now) => {
+      try {
+        this.#onFrame(now);
+      } catch (error) {
+        if (isTrap(error) && !this.#restored) this.call("restore").catch(this.#fail);
+        else this.#fail(error);
+      }
+    });
+  }
+
+  /** Runs a method after all earlier calls. The clock waits meanwhile, because a method may take several tasks. */
+  call(method, ...values) {
+    this.#pending++;
+    this.refresh();
+    const result = this.#queue.then(async () => {
+      try {
+        this.#signal.throwIfAborted();
+        const value = await this.#run.attempt(this.time, () => this[method](...values));
+        await this.#run.attempt(this.time, () => this.#draw());
+        return value;
+      } catch (error) {
+        if (isTrap(error) || !this.#figure) this.#fail(error);
+        throw error;
+      } finally {
+        this.#pending--;
+        this.refresh();
+      }
+    });
+    this.#queue = result.catch(() => {});
+    return result;
+  }
+
+  restore() {
+    this.#restored = true;
+    this.#complete = false;
+    return this.#run.restore(this.time);
+  }
+
+  async play() {
+    if (this.#opening || this.time >= this.#info.end) await this.seek(this.#info.start);
+    else this.#caption = undefined;
+    this.#become("playing");
+  }
+
+  pause() {
+    this.#become("paused");
+  }
+
+  toggle() {
+    return this.state === "playing" ? this.pause() : this.play();
+  }
+
+  async seek(time) {
+    await this.#moveTo(milliseconds(time));
+    this.#opening = false;
+  }
+
+  /** Pauses at the next mark (+1) or the previous one (-1). */
+  async jump(direction) {
+    await this.#run.prepare(this.#info.end);
+    const times = this.#figure.marks().map(({ at }) => at);
+    const next = Math.min(this.#info.end, ...times.filter((at) => at > this.time));
+    const previous = Math.max(this.#info.start, ...times.filter((at) => at < this.time));
+    await this.seek(direction > 0 ? next : previous);
+    this.pause();
+  }
+
+  async reset() {
+    this.#run.reset();
+    this.#runChanged();
+    await this.seek(this.#info.start);
+    this.pause();
+  }
+
+  propose(key, value) {
+    const set = `{ key = ${quote(String(key))}, value = ${quote(String(value))} }`;
+    return this.#command(`propose = { to = "leader", set = ${set} }`);
+  }
+
+  crash(node) {
+    return this.#command(`crash = ${quote(nodeName(node))}`);
+  }
+
+  restart(node) {
+    return this.#command(`restart = ${quote(nodeName(node))}`);
+  }
+
+  partition(...groups) {
+    // `Simulation.partition` takes one list of groups, so that form works here too.
+    const lists = Array.isArray(groups[0]?.[0]) ? groups[0] : groups;
+    return this.#command(`partition = ${quote(lists.map((group) => [group].flat().map(nodeName)))}`);
+  }
+
+  heal() {
+    return this.#command("heal = true");
+  }
+
+  export(format = "svg", options = {}) {
+    const { start: from, end: to } = this.#info;
+    const defaults = { at: this.time, from, to, speed: this.#speed(), panels: this.#panels(), theme: this.#view.theme };
+    return exportFigure(this.#figure, format, { ...defaults, ...options }, this.#signal);
+  }
+
+  /** Shows a text in place of the narration. */
+  say(text) {
+    this.#caption = { text, remaining: text.length * READING_MS_PER_LETTER };
+  }
+
+  /** The fragment that opens this moment in Quorumscope. */
+  link() {
+    return this.#figure.link(this.time);
+  }
+
+  async #command(step) {
+    await this.#run.command(this.time, step);
+    const known = new Set(this.#marks.map((mark) => quote(mark)));
+    this.#runChanged();
+    await this.seek(this.time);
+    // The clock reports only what comes after the current time, and this fault is at it.
+    for (const mark of this.#marks.filter(({ at, kind }) => kind === "fault" && at <= this.time)) {
+      if (!known.has(quote(mark))) this.#emit("fault", { at: mark.at, text: mark.caption });
+    }
+  }
+
+  #runChanged() {
+    this.#info = this.#figure.info();
+    this.#complete = false;
+  }
+
+  async #moveTo(wanted) {
+    const time = Math.min(Math.max(wanted, this.#info.start), this.#info.end);
+    await this.#run.prepare(time);
+    this.time = time;
+    this.#marks = this.#figure.marks();
+    this.#caption = undefined;
+    const mark = this.#marks.find(({ at, kind }) => at === time && kind === "caption");
+    if (mark) this.say(mark.caption);
+  }
+
+  #onFrame(now) {
+    const elapsed = Math.min(now - (this.#lastFrame ?? now), FRAME_MS_MAX);
+    this.#lastFrame = now;
+    const playing = this.state === "playing";
+    const next = playing ? this.#figure.advance(this.time, elapsed * this.#speed()) : this.time;
+    if (!this.#complete) {
+      this.#complete = this.#figure.prepare(this.#info.end);
+      this.#marks = this.#figure.marks();
+      this.#info = this.#figure.info();
+    }
+    if (playing) this.#advance(next, elapsed);
+    this.#draw();
+    if (this.state === "playing" || !this.#complete) this.refresh();
+  }
+
+  #advance(next, elapsed) {
+    if (this.#caption && (this.#caption.remaining -= elapsed) < 0) this.#caption = undefined;
+    const events = this.#eventsUpTo(next);
+    const stops = listOf(this.#host.pauseAt ?? "caption");
+    const stop = events.find(({ type }) => stops.includes(type));
+    this.time = stop?.at ?? next;
+    if (stop) this.say(stop.text);
+    for (const { type, ...detail } of events.filter(({ at }) => at <= this.time)) {
+      if (type === "caption") this.say(detail.text);
+      this.#emit(type, detail);
+    }
+    const ended = this.time >= this.#info.end;
+    if (stop || (ended && !this.#host.loop)) this.pause();
+    else if (ended) this.call("seek", this.#info.start).catch(this.#fail);
+    if (ended) this.#emit("end", { at: this.time });
+  }
+
+  #eventsUpTo(next) {
+    const marks = this.#marks
+      .filter(({ at, kind }) => at > this.time && at <= next && kind === "caption")
+      .map(({ at, kind, caption }) => ({ type: kind, at, text: caption }));
+    return [...this.#figure.events(this.time, next), ...marks].sort((first, second) => first.at - second.at);
+  }
+
+  #become(state) {
+    if (state === this.state) return;
+    this.state = state;
+    this.#lastFrame = undefined;
+    this.#emit(state === "playing" ? "play" : "pause", { at: this.time });
+  }
+
+  #draw() {
+    // A listener of an event may have changed the scenario, which frees this run.
+    if (this.#signal.aborted) return;
+    const look = { ...this.#view.size, panels: this.#panels(), theme: "page", still: this.#reducedMotion.matches };
+    const text = this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
+    this.#view.show({
+      info: this.#info,
+      marks: this.#marks,
+      svg: this.#figure.frame(this.time, look),
+      nodes: this.#figure.nodes(this.time, look),
+      text: text || WORDS.hint,
+      stressed: Boolean(this.#caption) && !this.#opening,
+      offer: this.#offer(),
+    });
+  }
+
+  /** The label of the button beside the caption, if the figure waits for the reader. */
+  #offer() {
+    if (this.state === "playing") return "";
+    if (this.#opening) return WORDS.fromStart;
+    if (this.time >= this.#info.end) return WORDS.again;
+    return this.#caption ? WORDS.goOn : "";
+  }
+
+  #autoplays() {
+    return this.#host.autoplay && !this.#reducedMotion.matches;
+  }
+
+  #speed() {
+    return Number(this.#host.speed ?? 1);
+  }
+
+  #panels() {
+    return listOf(this.#host.panels).join(" ") || "ring";
+  }
+
+  #emit(type, detail) {
+    if (this.#signal.aborted) return;
+    this.#host.dispatchEvent(new CustomEvent(`qs-${type}`, { detail, bubbles: true, composed: true }));
+  }
+}

@@ -1,0 +1,218 @@
+// The controls around the engine's picture. The picture is replaced at each frame. The buttons over its nodes are
+// not, so they keep the focus.
+
+import { stylesheet } from "engine";
+import VIEW_CSS from "./view.css";
+import { make, sheetOf } from "./dom.js";
+import { WORDS } from "./words.js";
+
+/** Where `./run` serves Quorumscope. */
+const LOCAL_PAGE = "http://127.0.0.1:8080/";
+/** A screen reader gets at most one sentence in this time while the run plays. */
+const ANNOUNCE_MS = 3000;
+const SLIDER_STEPS = 500;
+const TICKS_MAX = 100;
+
+const ICONS = {
+  play: "M5 3v10l8-5z",
+  pause: "M4.5 3.5H6v9H4.5zM10 3.5h1.5v9H10z",
+  reset: "M2.7 9a5.4 5.4 0 1 0 .8-4M3 2v3.4h3.4",
+  open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
+};
+const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
+const tool = (name) => `<button id="${name}" title="${WORDS[name][1]}">${WORDS[name][0]}</button>`;
+
+const MARKUP = `
+  <div id="head" part="head">
+    <strong id="title"></strong>${tool("write")}${tool("split")}${tool("heal")}
+  </div>
+  <div id="stage" class="stage"><div id="picture"></div><div id="nodes"></div></div>
+  <div id="caption" part="caption"><p id="text"></p><button id="offer"></button></div>
+  <div id="bar" part="controls">
+    <button id="toggle">${icon("play")}${icon("pause")}</button>
+    <button id="reset" title="${WORDS.reset}" aria-label="${WORDS.reset}">${icon("reset")}</button>
+    <div id="track">
+      <div id="ticks"></div>
+      <div id="cursor"></div>
+      <input id="slider" type="range" max="${SLIDER_STEPS}" aria-label="${WORDS.time}">
+    </div>
+    <span id="clock"></span>
+    <a id="open" target="_blank" rel="noopener" aria-label="${WORDS.open}"><span>${WORDS.open}</span>${icon("open")}</a>
+  </div>
+  <div id="announcer" aria-live="polite"></div>`;
+
+let viewSheet;
+
+export class View {
+  /** The size of the picture in CSS pixels. */
+  size;
+  #root = make("div", { id: "player", tabindex: -1, lang: "en" });
+  #parts = {};
+  #shown = {};
+  #resizes = new ResizeObserver(() => this.#measure());
+  #announcedAt = -Infinity;
+  #writes = 0;
+  #host;
+  #player;
+  #scene;
+
+  constructor(host, frame, player) {
+    this.#host = host;
+    this.#player = player;
+    viewSheet ??= sheetOf(stylesheet() + VIEW_CSS);
+    host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, viewSheet])];
+    this.#root.innerHTML = MARKUP;
+    for (const part of this.#root.querySelectorAll("[id]")) this.#parts[part.id] = part;
+    frame.append(this.#root);
+    this.#listen();
+    this.#measure();
+    this.#resizes.observe(this.#parts.stage);
+  }
+
+  get theme() {
+    return this.#root.parentElement.style.colorScheme;
+  }
+
+  remove() {
+    this.#resizes.disconnect();
+    this.#root.remove();
+  }
+
+  show(scene) {
+    this.#scene = scene;
+    const { title, picture, toggle, slider, clock, track } = this.#parts;
+    const { state, time } = this.#player;
+    this.#update("title", this.#host.label ?? scene.info.name, (text) => (title.textContent = text));
+    this.#update("picture", scene.svg, (svg) => (picture.innerHTML = svg));
+    this.#update("nodes", JSON.stringify(scene.nodes), () => this.#showNodes());
+    this.#update("marks", scene.marks, () => this.#showTicks());
+    this.#update("page", this.#host.page, () => this.#showLink(""));
+    this.#update("state", state, () => {
+      this.#root.dataset.state = state;
+      toggle.title = toggle.ariaLabel = state === "playing" ? WORDS.pause : WORDS.play;
+    });
+    slider.value = this.#share(time) * SLIDER_STEPS;
+    track.style.setProperty("--done", `${this.#share(time) * 100}%`);
+    clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
+    this.#showCaption();
+  }
+
+  /** Calls `apply` if the value differs from the last one of this name. */
+  #update(name, value, apply) {
+    if (this.#shown[name] !== value) apply(value);
+    this.#shown[name] = value;
+  }
+
+  #share(time) {
+    const { start, end } = this.#scene.info;
+    return (time - start) / (end - start || 1);
+  }
+
+  #measure() {
+    const { clientWidth, clientHeight } = this.#parts.stage;
+    this.size = { width: Math.min(Math.max(clientWidth, 280), 4000), height: Math.max(clientHeight, 120) };
+    // The engine has a smallest size. A smaller stage shows the same picture, scaled down.
+    const scale = Math.min(clientWidth / this.size.width, clientHeight / this.size.height);
+    this.#parts.stage.style.setProperty("--scale", scale);
+    this.#player.refresh();
+  }
+
+  #showCaption() {
+    const { caption, text, offer, toggle, announcer } = this.#parts;
+    const scene = this.#scene;
+    const focused = this.#host.shadowRoot.activeElement;
+    caption.classList.toggle("stressed", scene.stressed);
+    this.#update("caption", scene.text + scene.offer + this.size.width, () => {
+      if (focused === offer && !scene.offer) toggle.focus({ preventScroll: true });
+      offer.textContent = scene.offer;
+      text.replaceChildren(make("span", {}, scene.text));
+      text.tabIndex = text.scrollHeight > text.clientHeight ? 0 : -1;
+    });
+    // Only the figure that the reader works with speaks.
+    const due = this.#player.state === "paused" || performance.now() - this.#announcedAt > ANNOUNCE_MS;
+    if (focused && due && announcer.textContent !== scene.text) {
+      announcer.textContent = scene.text;
+      this.#announcedAt = performance.now();
+    }
+  }
+
+  #showNodes() {
+    const { nodes } = this.#parts;
+    while (nodes.children.length > this.#scene.nodes.length) nodes.lastChild.remove();
+    this.#scene.nodes.forEach(({ id, x, y, r, up, label }, index) => {
+      const button = nodes.children[index] ?? nodes.appendChild(make("button"));
+      const verb = up ? WORDS.crash : WORDS.restart;
+      button.dataset.tip = `${verb} ${id}`;
+      button.ariaLabel = `${verb} ${label}`;
+      button.onclick = () => this.#act([up ? "crash" : "restart", id], ["play"]);
+      Object.assign(button.style, { width: `${2 * r}px`, height: `${2 * r}px`, translate: `${x - r}px ${y - r}px` });
+    });
+  }
+
+  #showTicks() {
+    const { marks, info } = this.#scene;
+    const inside = marks.filter(({ at }) => at >= info.start && at <= info.end);
+    const ticks = inside.slice(0, TICKS_MAX).map(({ at, kind }) => {
+      const tick = make("i", { "data-kind": kind });
+      tick.style.left = `${this.#share(at) * 100}%`;
+      return tick;
+    });
+    this.#parts.ticks.replaceChildren(...ticks);
+  }
+
+  #showLink(fragment) {
+    const { open } = this.#parts;
+    const page = this.#host.page ?? document.querySelector('meta[name="quorum-scope-page"]')?.content;
+    open.href = (page ?? LOCAL_PAGE).split("#")[0] + fragment;
+    open.title = page ? WORDS.open : WORDS.openLocal;
+    open.hidden = page === "none" || !["http:", "https:"].includes(open.protocol);
+    if (open.hidden) open.removeAttribute("href");
+  }
+
+  /** Runs calls of the player in turn. If one is refused, the caption says why. */
+  async #act(...calls) {
+    try {
+      for (const call of calls) await this.#player.call(...call);
+    } catch (error) {
+      this.#player.say(error.message);
+      this.#player.refresh();
+    }
+  }
+
+  #listen() {
+    const { toggle, offer, reset, write, split, heal, slider, open } = this.#parts;
+    toggle.onclick = offer.onclick = () => this.#act(["toggle"]);
+    reset.onclick = () => this.#act(["reset"]);
+    write.onclick = () => this.#act(["propose", "x", ++this.#writes], ["play"]);
+    split.onclick = () => this.#act(["partition", ["leader"], ["rest"]], ["play"]);
+    heal.onclick = () => this.#act(["heal"], ["play"]);
+    slider.oninput = () => {
+      const { start, end } = this.#scene.info;
+      this.#act(["seek", start + ((end - start) * slider.value) / SLIDER_STEPS], ["pause"]);
+    };
+    // A slide deck would take a drag of the slider for a swipe.
+    for (const type of ["pointerdown", "pointermove", "touchstart", "touchmove"]) {
+      slider.addEventListener(type, (event) => event.stopPropagation(), { passive: true });
+    }
+    // Packing a link at each frame would be wasted work.
+    const link = () => this.#player.call("link").then((fragment) => this.#showLink(fragment), () => {});
+    open.onfocus = open.onpointerdown = link;
+    open.onclick = async (event) => {
+      event.preventDefault();
+      await link();
+      window.open(open.href, "_blank", "noopener");
+    };
+    this.#root.onkeydown = (event) => this.#onKey(event);
+  }
+
+  #onKey(event) {
+    const { key, target } = event;
+    if (event.altKey || event.ctrlKey || event.metaKey) return;
+    const direction = { ArrowLeft: -1, ArrowRight: 1 }[key];
+    if (key === "Escape") target.blur();
+    else if (key === " " && !target.matches("button")) this.#act(["toggle"]);
+    else if (direction && target !== this.#parts.slider) this.#act(["jump", direction]);
+    else return;
+    event.preventDefault();
+  }
+}

@@ -1,0 +1,26 @@
+// The player's texts. The engine words what happens in the run.
+
+export const WORDS = {
+  play: "Play",
+  pause: "Pause",
+  fromStart: "Play from the start",
+  goOn: "Continue",
+  again: "Play again",
+  reset: "Reset",
+  time: "Time",
+  open: "Open in Quorumscope",
+  openLocal: "Open in Quorumscope on this computer. Start it with ./run first.",
+  write: ["Write", "Write a value through the leader"],
+  split: ["Split", "Split the leader from the other nodes"],
+  heal: ["Heal", "Heal the network"],
+  crash: "Crash",
+  restart: "Restart",
+  hint: "Select a node to crash it.",
+  noWasm: "WebAssembly is blocked. Enable it in the browser, or add 'wasm-unsafe-eval' to this site's script-src.",
+  noVideo: "This browser cannot record video. Export an animated SVG instead.",
+  longVideo: "The video would be longer than two minutes. Choose an earlier end or a higher speed.",
+  noStretch: "Nothing to export: the start must be before the end.",
+  noFormat: (format, known) => `There is no format "${format}". Choose from ${known.join(", ")}.`,
+  noElement: (id) => `No element has the id "${id}". Put the scenario in <script type="application/toml" id="${id}">.`,
+  notLoaded: (address, status) => `${address} did not load${status ? ` (HTTP ${status})` : ""}. Check the address.`,
+};

@@ -1,0 +1,24 @@
+// embed.html#scenario=split-brain&autoplay shows one figure, and tells the parent window the height that suits it.
+
+// Anyone can write this address, so it cannot name other addresses to load or to link.
+const REFUSED = ["src", "poster", "page"];
+
+function show() {
+  const figure = document.createElement("quorum-scope");
+  const known = figure.constructor.observedAttributes.filter((name) => !REFUSED.includes(name));
+  for (const [name, value] of new URLSearchParams(location.hash.slice(1))) {
+    if (known.includes(name)) figure.setAttribute(name, value);
+  }
+  document.querySelector("main").replaceChildren(figure);
+  // An iframe that is hidden or off screen may have no layout yet.
+  const observer = new ResizeObserver(() => {
+    if (!figure.offsetHeight) return;
+    observer.disconnect();
+    parent.postMessage({ type: "quorum-scope:height", height: figure.offsetHeight }, "*");
+    figure.className = "fills";
+  });
+  observer.observe(figure);
+}
+
+addEventListener("hashchange", show);
+show();

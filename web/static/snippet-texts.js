@@ -1,0 +1,60 @@
+// The snippet for each place where a figure can go. `options` maps attribute names to texts; a flag has the text "true".
+
+const LOADER = new URL("quorum-scope.js", import.meta.url);
+const SCRIPT = `<script src="${LOADER}"></script>`;
+
+const isName = (scenario = "") => /^[\w/-]*$/.test(scenario);
+const escaped = (text) => text.replace(/[&"<]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+const address = (options) => `${new URL("embed.html", import.meta.url)}#${new URLSearchParams(options)}`;
+
+function attributes(options) {
+  const one = ([name, value]) => (value === "true" ? ` ${name}` : ` ${name}="${escaped(value)}"`);
+  return Object.entries(options).map(one).join("");
+}
+
+function markdown(options) {
+  const { scenario, ...others } = options;
+  const text = isName(scenario) ? attributes(options) : `${attributes(others)}\n${scenario}`;
+  let fence = "```";
+  while (text.includes(fence)) fence += "`";
+  return `${fence}toml\n#: quorum-scope${text}\n${fence}`;
+}
+
+function html(options) {
+  const { scenario, ...others } = options;
+  // These sequences would end a script element, or keep it from ending.
+  if (isName(scenario) || /<[/!]/.test(scenario)) return `<quorum-scope${attributes(options)}></quorum-scope>`;
+  return `<quorum-scope${attributes(others)}>\n<script type="application/toml">\n${scenario}\n</script>\n</quorum-scope>`;
+}
+
+function react({ scenario = "", ...others }) {
+  return `"use client";
+import "quorumscope/element";
+
+const scenario = \`${scenario.replace(/[\\`$]/g, "\\$&")}\`;
+
+export default function Figure() {
+  return <quorum-scope scenario={scenario}${attributes(others)} />;
+}`;
+}
+
+function iframe(options, height) {
+  return `<iframe title="Live figure of a cluster"
+  width="100%" height="${height}" frameborder="0" loading="lazy"
+  src="${address(options).replaceAll("&", "&amp;")}"></iframe>`;
+}
+
+export const PLACES = {
+  Markdown: { how: `Add ${SCRIPT} to your site's head once. Without it, readers see this block as code.`, text: markdown },
+  HTML: {
+    how: "Put the script in the head and the element in the text. A page opened from disk needs quorum-scope.standalone.js.",
+    text: (options) => `${SCRIPT}\n\n${html(options)}`,
+  },
+  iframe: { how: "Use this on a platform that accepts HTML but no scripts.", text: iframe },
+  React: { how: "Install the package quorumscope. The same import and element work in Vue and Svelte.", text: react },
+  "reveal.js": {
+    how: "Put the script in the deck's head and the section among the slides. Escape gives the keys back to the deck.",
+    text: (options) => `${SCRIPT}\n\n<section>\n${html(options)}\n</section>`,
+  },
+  Notion: { how: "Type /embed and paste this address. Other tools with an embed block take the same address.", text: address },
+};

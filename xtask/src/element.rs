@@ -1,0 +1,45 @@
+//! Builds and tests the element `<quorum-scope>`.
+//!
+//! The caller compiles the engine. This module makes its glue and runs `package/element/build.mjs`, which bundles the
+//! scripts. Read next: `docs/element.md` for the files that come out.
+
+use crate::{package, place, tools};
+use anyhow::Result;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The compiled engine, before wasm-bindgen.
+pub fn engine() -> PathBuf {
+    place::target().join("wasm32-unknown-unknown/wasm-page/quorumscope_engine.wasm")
+}
+
+/// Writes the loader, the player, the engine and the standalone script into a folder.
+pub fn build(out: &Path) -> Result<()> {
+    place::run(&mut bundler(out)?)
+}
+
+/// Writes the same files, and `quorumscope/element` with its types.
+pub fn package(out: &Path) -> Result<()> {
+    place::run(bundler(out)?.arg("--package"))
+}
+
+fn bundler(out: &Path) -> Result<Command> {
+    tools::npm()?;
+    let glue = place::root().join("target/element");
+    fs::create_dir_all(&glue)?;
+    tools::bindgen(&engine(), "engine").web(true)?.omit_default_module_path(true).generate(&glue)?;
+    let mut command = Command::new("node");
+    command.arg(package::sources().join("element/build.mjs")).arg(glue).arg(out);
+    Ok(command)
+}
+
+/// Runs the browser tests against `dist/`.
+pub fn test() -> Result<()> {
+    if !place::dist().join("quorum-scope.js").exists() {
+        crate::page::build(crate::page::Build::Release)?;
+    }
+    tools::npm()?;
+    let tests = package::sources().join("element/test/all.mjs");
+    place::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests))
+}
