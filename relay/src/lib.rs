@@ -16,6 +16,7 @@
 //! Read `room` next.
 
 mod connection;
+mod embedding;
 mod guard;
 mod limits;
 mod page;

@@ -102,7 +102,7 @@ impl Relay {
             .route(LIVE_PATH, any(live))
             .route(PEER_PATH, any(peer))
             .with_state(server)
-            .merge(page::page(settings.page.as_deref()))
+            .merge(page::page(settings.page.as_deref()).layer(axum::middleware::map_response(crate::embedding::allow)))
             .layer(axum::middleware::from_fn_with_state(hosts, guard::guard));
         Ok(Self { listener, address, router, stop })
     }

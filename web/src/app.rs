@@ -282,7 +282,7 @@ impl Component for App {
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.sheet == Some(Sheet::Help) { { help(&self.on) } }
-                if model.sheet == Some(Sheet::Share) { { share(&model.note, model.lecture, model.scenario.parsed().is_some(), &self.on) } }
+                if model.sheet == Some(Sheet::Share) { { share(model, &self.on) } }
                 if model.blank { { self.blank() } }
                 <Glossary />
             </div>

@@ -40,6 +40,7 @@ pub fn test() -> Result<()> {
         crate::page::build(crate::page::Build::Release)?;
     }
     tools::npm()?;
-    let tests = package::sources().join("element/test/all.mjs");
-    place::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests))
+    let tests = package::sources().join("element/test");
+    place::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&tests))?;
+    place::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests.join("all.mjs")))
 }

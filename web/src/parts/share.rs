@@ -8,12 +8,19 @@ use yew::prelude::*;
 
 use super::icons::{Icon, glyph};
 use crate::js;
-use crate::model::Action;
+use crate::model::cursor::instant;
+use crate::model::selection::Views;
+use crate::model::{Action, Model};
 use crate::parts::emits;
 use crate::words::{inspect, share as words};
 
 /// The dialog, over everything else. A link holds a scenario: a run without one can only be saved.
-pub fn share(note: &str, lecture: bool, has_scenario: bool, on: &Callback<Action>) -> Html {
+pub fn share(model: &Model, on: &Callback<Action>) -> Html {
+    let (note, lecture, has_scenario) = (model.note.as_str(), model.lecture, model.scenario.parsed().is_some());
+    let embed = {
+        let (scenario, at, views) = (model.scenario.clone(), instant(model.cursor.time).0, model.views);
+        Callback::from(move |_: MouseEvent| js::files::open_snippets(scenario.text(), at, panels(views)))
+    };
     let close = emits(on, Action::Sheet(None));
     let submit = {
         let on = on.clone();
@@ -45,8 +52,19 @@ pub fn share(note: &str, lecture: bool, has_scenario: bool, on: &Callback<Action
                     <label class="tick"><input type="checkbox" id="in-lecture" data-testid="in-lecture" checked={lecture} />{ words::LECTURE }</label>
                     <button class="primary" type="submit" data-testid="copy-link">{ glyph(Icon::Link) }{ words::COPY }</button>
                     <button type="button" data-testid="save-trace" onclick={save}>{ words::SAVE }</button>
+                    <button type="button" data-testid="embed" onclick={embed}>{ words::EMBED }</button>
                 </form> }
             </section>
         </div>
+    }
+}
+
+/// The panels of a figure that come closest to the page's views.
+fn panels(views: Views) -> &'static str {
+    match views {
+        Views::Both => "ring+log",
+        Views::Ring | Views::Board => "ring",
+        Views::Lanes => "ring+lanes",
+        Views::Log => "log",
     }
 }

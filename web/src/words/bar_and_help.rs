@@ -80,6 +80,8 @@ pub mod share {
     pub const COPY: &str = "Copy link";
     /// Hands the records out.
     pub const SAVE: &str = "Save as a trace file";
+    /// Opens the page with snippets and exports.
+    pub const EMBED: &str = "Embed, or export as an image or video";
     /// In the place of a link.
     pub const NO_LINK: &str = "A link holds a scenario, and this run has none: it comes from a live cluster or from a file. \
         Save the trace and share that file.";

@@ -1,0 +1,6 @@
+// The element's browser tests, in one process so that they share a browser: `./test element`.
+
+import "./playing.mjs";
+import "./hosts.mjs";
+import "./sharing.mjs";
+import "./frameworks.mjs";
