@@ -42,7 +42,8 @@ function bundle(entry, file, format) {
 await bundle("loader", "quorum-scope.js", "iife");
 await bundle("figure", "quorum-scope.figure.js", "esm");
 await bundle("standalone", "quorum-scope.standalone.js", "iife");
-copyFileSync(wasm, resolve(out, "quorum-scope.wasm"));
+copyFileSync(resolve(engine, "engine.first.wasm"), resolve(out, "quorum-scope.wasm"));
+copyFileSync(resolve(engine, "engine.rest.wasm"), resolve(out, "quorum-scope.rest.wasm"));
 if (forPackage) {
   await bundle("module", "element.js", "esm");
   await bundle("inline", "quorum-scope.inline.js", "esm");

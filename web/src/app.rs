@@ -117,7 +117,7 @@ pub enum Message {
 
 impl Component for App {
     type Message = Message;
-    type Properties = ();
+    type Properties = worker::Props;
 
     fn create(context: &Context<Self>) -> Self {
         // `index.html` has chosen the theme, before anything was painted.
@@ -134,7 +134,7 @@ impl Component for App {
         let attached = live::Attachment::from_fragment(&js::fragment());
         let source: Box<dyn Source> = match &attached {
             Some(attachment) => Box::new(live::Live::open(attachment.clone(), answer)),
-            None => worker::open(answer),
+            None => worker::open(context.props(), answer),
         };
         let mut app = Self {
             model: Model::new(source.offers(), dark, pace),

@@ -23,8 +23,14 @@ use quorumscope_figure::{lessons, scenarios};
 #[global_allocator]
 static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
 
-fn main() {
+fn main() {}
+
+/// Starts the page, or the simulation if this is a worker. `static/start.js` calls it once the module is ready.
+///
+/// The page runs simulations in `worker`, or in its own thread without one.
+#[wasm_bindgen::prelude::wasm_bindgen]
+pub fn start(worker: Option<web_sys::Worker>) {
     if !source::worker::serve() {
-        yew::Renderer::<app::App>::new().render();
+        yew::Renderer::<app::App>::with_props(source::worker::Props { worker }).render();
     }
 }

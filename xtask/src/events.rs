@@ -76,18 +76,7 @@ pub fn against(commit: &str, seeds: u64, rounds: usize) -> Result<()> {
         bail!("give at least one seed and one round");
     }
     let root = place::root();
-    let git = |folder: &Path| {
-        let mut git = Command::new("git");
-        git.arg("-C").arg(folder);
-        git
-    };
-    let known = place::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
-    let commit = String::from_utf8(known)?.trim().to_owned();
-    let source = root.join("target/against");
-    if !source.exists() {
-        place::run(git(&root).args(["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
-    }
-    place::run(git(&source).args(["checkout", "--quiet", "--force", "--detach", &commit]))?;
+    let (commit, source) = check_out(commit)?;
     let binaries = [build(&source, &source.join("target"))?, build(&root, &place::target())?];
     let scenarios: Value =
         serde_json::from_slice(&place::output(Command::new(&binaries[0]).args(["write", &seeds.to_string()]))?)?;
@@ -104,6 +93,24 @@ pub fn against(commit: &str, seeds: u64, rounds: usize) -> Result<()> {
     println!("\n{seeds} heavy seeds of {commit}, {rounds} rounds, events/s");
     println!("{commit:<16} {before:>12.0}\n{:<16} {now:>12.0} {:>7.2}x", "this tree", median(&mut ratios));
     Ok(())
+}
+
+/// Checks a commit out in target/against. Returns its short name and that folder.
+pub fn check_out(commit: &str) -> Result<(String, PathBuf)> {
+    let root = place::root();
+    let git = |folder: &Path| {
+        let mut git = Command::new("git");
+        git.arg("-C").arg(folder);
+        git
+    };
+    let known = place::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
+    let commit = String::from_utf8(known)?.trim().to_owned();
+    let source = root.join("target/against");
+    if !source.exists() {
+        place::run(git(&root).args(["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
+    }
+    place::run(git(&source).args(["checkout", "--quiet", "--force", "--detach", &commit]))?;
+    Ok((commit, source))
 }
 
 /// Builds the native side of the tree at `root`; returns its program.

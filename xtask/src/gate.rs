@@ -92,9 +92,7 @@ fn docs() -> Result<()> {
 
 fn page_in_budget() -> Result<()> {
     page::build(page::Build::Release)?;
-    let sizes = size::measure(&place::dist())?;
-    size::print(&sizes);
-    size::check(&sizes)
+    size::test()
 }
 
 fn build_tests() -> Result<()> {

@@ -14,6 +14,7 @@ mod gate;
 mod host;
 mod house;
 mod licences;
+mod load;
 mod package;
 mod page;
 mod peers;
@@ -54,6 +55,15 @@ enum Task {
         /// Compare with this older commit instead: both natively, on the older one's seeds
         #[arg(long, value_name = "COMMIT")]
         against: Option<String>,
+    },
+    /// Measure the page's load times on a slow connection and processor, beside an older commit
+    BenchLoad {
+        /// The older commit
+        #[arg(long, value_name = "COMMIT", default_value = "5c3a1f6")]
+        against: String,
+        /// How often each page is visited
+        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+        rounds: u32,
     },
     /// Measure commits per second beside other Raft crates, or what a commit costs as the cluster grows (`nodes`)
     BenchPeers {
@@ -111,6 +121,7 @@ fn start(task: Task) -> Result<ExitCode> {
             }
             Ok(ExitCode::SUCCESS)
         }
+        Task::BenchLoad { against, rounds } => load::against(&against, rounds).map(|()| ExitCode::SUCCESS),
         Task::BenchPeers { arguments } => {
             peers::native(&arguments)?;
             Ok(ExitCode::SUCCESS)

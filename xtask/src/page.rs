@@ -7,14 +7,17 @@
 //! target directory and moved into place at the end, so that an interrupted
 //! build leaves the old one. Read next: `size.rs` for the budget.
 
-use crate::{place, tools};
+use crate::{element, place, size, tools};
 use anyhow::{Context as _, Result, bail};
 use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
-use std::process::ExitCode;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+/// The page's own module.
+const PAGE: &str = "quorumscope_web";
 
 /// The module that is fetched with the first trace file.
 pub const TRACES: &str = "quorumscope_traces";
@@ -28,39 +31,63 @@ pub enum Build {
     Release,
 }
 
-/// Builds the page into `dist/`.
-pub fn build(build: Build) -> Result<()> {
-    let profile = match build {
-        Build::Dev => "dev",
-        Build::Release => "wasm-page",
+/// Compiles the page and the figure's engine in one call, so that they share all libraries. Returns their folder.
+pub fn compile(build: Build) -> Result<PathBuf> {
+    let (profile, folder) = match build {
+        Build::Dev => ("dev", "debug"),
+        Build::Release => ("wasm-page", "wasm-page"),
     };
     let wasm = "wasm32-unknown-unknown";
-    let arguments = ["build", "--locked", "-p", "quorumscope-web", "--target", wasm, "--profile", profile];
-    place::run(&mut place::cargo(&arguments))?;
+    let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
+    place::run(command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure"]))?;
+    Ok(place::target().join(wasm).join(folder))
+}
 
-    let folder = if build == Build::Dev { "debug" } else { profile };
-    let modules = place::target().join(wasm).join(folder);
+/// Builds the page into `dist/`.
+pub fn build(build: Build) -> Result<()> {
+    let modules = compile(build)?;
     let staging = place::root().join("target/page.new");
     if staging.exists() {
         fs::remove_dir_all(&staging)?;
     }
     fs::create_dir_all(&staging)?;
-    for (module, name) in [("quorumscope-web", "quorumscope_web"), (TRACES, TRACES)] {
-        let (module, dev) = (modules.join(module).with_extension("wasm"), build == Build::Dev);
-        tools::bindgen(&module, name)
-            .web(true)?
-            .debug(dev)
-            .demangle(dev)
-            .remove_name_section(!dev)
-            .generate(&staging)?;
-    }
     let web = place::root().join("web");
     copy(&web.join("static"), &staging)?;
     let index = web.join("index.html");
     fs::copy(&index, staging.join("index.html")).with_context(|| format!("cannot read {}", index.display()))?;
+    bind(&modules.join(TRACES).with_extension("wasm"), TRACES, build, &staging)?;
+    let module = modules.join("quorumscope-web.wasm");
+    if build == Build::Release && has_node() {
+        let (page, figure) = place::join(|| size::split("page", &module, PAGE, &staging), || element::build(&staging));
+        page.and(figure)?;
+        fs::rename(staging.join(format!("{PAGE}.first.wasm")), staging.join(format!("{PAGE}_bg.wasm")))?;
+        size::compress(&staging)?;
+    } else {
+        eprintln!(
+            "note: with --dev or without Node 20 and npm, the page is not split or compressed and has no figures"
+        );
+        bind(&module, PAGE, build, &staging)?;
+    }
     put_in_place(&staging)?;
     eprintln!("the page is in {}", place::dist().display());
     Ok(())
+}
+
+/// Whether Node 20 or newer and npm are installed.
+fn has_node() -> bool {
+    let check = "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)";
+    tools::has("npm") && place::output(Command::new("node").args(["--eval", check])).is_ok()
+}
+
+/// Writes a whole module and its glue into a folder.
+fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
+    let dev = build == Build::Dev;
+    let mut bindgen = tools::bindgen(module, name);
+    let mut output = bindgen.web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate_output()?;
+    for section in ["linking", "reloc.CODE", "reloc.DATA"] {
+        output.wasm_mut().customs.remove_raw(section);
+    }
+    output.emit(folder)
 }
 
 fn copy(from: &Path, to: &Path) -> Result<()> {

@@ -1,77 +1,84 @@
-//! How much does a browser download?
+//! Splits and compresses what a browser downloads, and checks the budgets.
 //!
-//! Every file of the page counts, compressed with brotli at the highest level,
-//! as a server that cares would send it.
+//! The scripts in `xtask/split` do the work. Read next: `docs/decisions/download-size.md`.
 
-use crate::page::TRACES;
-use crate::place;
-use anyhow::{Result, bail};
+use crate::{place, tools};
+use anyhow::{Context as _, Result, ensure};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// What opens the page, brotli: it must be there at once over a slow line. Of 850,000 bytes in all, 18,000 are script
-/// and style, and a quarter of the module is the four protocols. Lessons that go on, a board for a lecture hall, disks
-/// that hang, and answers to "why" took the last 100,000. What more it learns has to earn its place.
-pub const BUDGET_BYTES: u64 = 860_000;
+/// Whether a file of this name is part of a download.
+type Files = fn(&str) -> bool;
 
-/// What reads and writes trace files, brotli: it is fetched with the first of them. Five protocols take 229,900.
-const TRACES_BYTES: u64 = 232_000;
+/// Each download and its limit in bytes of brotli.
+const BUDGETS: [(&str, u64, Files); 6] = [
+    ("the page's first view", 400_000, opens_the_page),
+    ("the rest of the page", 620_000, |name| name == "quorumscope_web.rest.wasm"),
+    ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
+    ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
+    ("a running Raft figure", 250_000, runs_a_figure),
+    ("the rest of a figure", 480_000, |name| name == "quorum-scope.rest.wasm"),
+];
 
-/// Prints a file's three sizes. Node has both compressors, so the build does not compile them.
-const COMPRESS: &str = "const raw = fs.readFileSync(process.argv[1]);
-    JSON.stringify([raw, zlib.gzipSync(raw, { level: 9 }), zlib.brotliCompressSync(raw)].map(bytes => bytes.length))";
-
-/// One file's sizes in bytes.
-pub struct Sizes {
-    name: String,
-    raw: u64,
-    gzip: u64,
-    brotli: u64,
+/// A new file counts here unless it belongs to something else.
+fn opens_the_page(name: &str) -> bool {
+    let others = ["quorumscope_web.rest.", crate::page::TRACES, "quorum-scope.", "embed.", "snippet"];
+    !others.iter().any(|other| name.starts_with(other))
 }
 
-/// Measures every file below `folder`, in the order of their names.
-pub fn measure(folder: &Path) -> Result<Vec<Sizes>> {
-    let mut found = Vec::new();
-    visit(folder, "", &mut found)?;
-    found.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(found)
+fn runs_a_figure(name: &str) -> bool {
+    name.strip_prefix("quorum-scope.").is_some_and(|end| !["rest.wasm", "standalone.js"].contains(&end))
 }
 
-fn visit(folder: &Path, prefix: &str, found: &mut Vec<Sizes>) -> Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
-        if entry.file_type()?.is_dir() {
-            visit(&entry.path(), &format!("{name}/"), found)?;
-            continue;
+fn script(name: &str) -> Command {
+    let mut command = Command::new("node");
+    command.arg(place::root().join("xtask/split").join(name));
+    command
+}
+
+/// Writes `name.js`, the whole `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into a folder.
+///
+/// The first part holds what `xtask/split/visit-{visit}.mjs` runs.
+pub fn split(visit: &str, module: &Path, name: &str, folder: &Path) -> Result<()> {
+    tools::npm()?;
+    let mut bindgen = tools::bindgen(module, name);
+    bindgen.web(true)?.omit_default_module_path(true).remove_name_section(false).generate(folder)?;
+    place::run(script("main.mjs").arg(visit).arg(module).arg(folder.join(name)))
+}
+
+/// Writes `.br` and `.gz` files beside the texts and modules below a folder.
+pub fn compress(folder: &Path) -> Result<()> {
+    place::run(script("compress.mjs").arg(folder))
+}
+
+/// Prints the downloads of the built page, checks their budgets, and tests the split.
+pub fn test() -> Result<()> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(place::dist())? {
+        let path = entry?.path();
+        if path.is_file() && path.extension().is_none_or(|end| end != "br" && end != "gz") {
+            let name = path.file_name().context("a file has no name")?.to_string_lossy().into_owned();
+            let sent = fs::metadata(path.with_added_extension("br")).or_else(|_| fs::metadata(&path))?;
+            files.push((name, sent.len()));
         }
-        let printed = place::output(Command::new("node").args(["--print", COMPRESS]).arg(entry.path()))?;
-        let [raw, gzip, brotli] = serde_json::from_slice(&printed)?;
-        found.push(Sizes { name, raw, gzip, brotli });
     }
-    Ok(())
+    files.sort();
+    check(&files).and(place::run(&mut script("split.test.mjs")))
 }
 
-/// Prints a table with a total.
-pub fn print(sizes: &[Sizes]) {
-    eprintln!("{:<40} {:>10} {:>10} {:>10}", "bytes", "raw", "gzip", "brotli");
-    for file in sizes {
-        eprintln!("{:<40} {:>10} {:>10} {:>10}", file.name, file.raw, file.gzip, file.brotli);
-    }
-    let sum = |part: fn(&Sizes) -> u64| sizes.iter().map(part).sum::<u64>();
-    eprintln!("{:<40} {:>10} {:>10} {:>10}", "all", sum(|f| f.raw), sum(|f| f.gzip), sum(|f| f.brotli));
-}
-
-/// Fails if the files that open the page are larger than the budget, or those that read traces.
-pub fn check(sizes: &[Sizes]) -> Result<()> {
-    let (traces, page): (Vec<_>, Vec<_>) = sizes.iter().partition(|file| file.name.starts_with(TRACES));
-    for (what, files, budget) in [("page", page, BUDGET_BYTES), ("part that reads traces", traces, TRACES_BYTES)] {
-        let all: u64 = files.iter().map(|file| file.brotli).sum();
+fn check(files: &[(String, u64)]) -> Result<()> {
+    let mut over = Vec::new();
+    for (what, budget, has) in BUDGETS {
+        let files = files.iter().filter(|(name, _)| has(name));
+        let all: u64 = files.clone().map(|(_, bytes)| bytes).sum();
+        eprintln!("{what:<36} {all:>8} of {budget} bytes in brotli");
+        files.for_each(|(name, bytes)| eprintln!("  {name:<34} {bytes:>8}"));
         if all > budget {
-            bail!("the {what} has {all} bytes in brotli, {} over its budget of {budget}", all - budget);
+            over.push(format!("{what}: {} bytes over the budget", all - budget));
         }
     }
+    ensure!(over.is_empty(), "{}; see docs/decisions/download-size.md", over.join("; "));
     Ok(())
 }
 
@@ -80,9 +87,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_over_its_budget_is_refused() {
-        let page = |brotli| [Sizes { name: "a".into(), raw: 0, gzip: 0, brotli }];
-        assert!(check(&page(BUDGET_BYTES)).is_ok());
-        assert!(check(&page(BUDGET_BYTES + 1)).is_err());
+    fn a_new_file_counts_towards_the_budget() {
+        for (module, new, budget) in
+            [("quorumscope_web_bg.wasm", "font.woff2", 400_000), ("quorum-scope.wasm", "quorum-scope.css", 250_000)]
+        {
+            assert!(check(&[(module.into(), budget)]).is_ok());
+            assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
+        }
     }
 }

@@ -1,13 +1,27 @@
 // quorum-scope.figure.js: the player. It fetches the engine from its own folder.
 
 import init from "engine";
+import { buildOf, compile, link } from "../../../web/static/rest.js";
 import { download, opener } from "../engine.js";
 
+const load = async (name) => compile(await download(new URL(name, import.meta.url)));
+
 async function start() {
-  const response = await download(new URL("quorum-scope.wasm", import.meta.url));
-  // Streaming compilation needs the right type, and some servers send another.
-  const streams = response.headers.get("Content-Type") === "application/wasm";
-  return init({ module_or_path: streams ? response : await response.arrayBuffer() });
+  const first = await load("quorum-scope.wasm");
+  const exports = await init({ module_or_path: first });
+  const globals = Object.values(exports).filter((item) => item instanceof WebAssembly.Global);
+  return { first, exports, idle: globals.map((global) => [global, global.value]) };
 }
 
-export const open = opener(start);
+async function complete({ first, exports, idle }) {
+  try {
+    link(first, exports, await load(`quorum-scope.rest.wasm?${buildOf(first)}`));
+  } finally {
+    // Each call that trapped has left its frames on the engine's stack.
+    for (const [global, value] of idle) {
+      if (global.value !== value) global.value = value;
+    }
+  }
+}
+
+export const open = opener(start, complete);

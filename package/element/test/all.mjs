@@ -2,5 +2,6 @@
 
 import "./playing.mjs";
 import "./hosts.mjs";
+import "./loading.mjs";
 import "./sharing.mjs";
 import "./frameworks.mjs";

@@ -1,20 +1,24 @@
 //! How does a simulation run beside the page?
 //!
-//! The worker loads the same wasm module, whose `main` finds that it has no
+//! The worker loads the same wasm module, whose `start` finds that it has no
 //! window and serves an engine. Requests and answers cross as bytes (postcard).
 //! Where no worker can be started the engine runs in the page's thread.
 
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
-use web_sys::{DedicatedWorkerGlobalScope, MessageEvent, Worker, WorkerOptions, WorkerType};
-use yew::Callback;
+use web_sys::{DedicatedWorkerGlobalScope, MessageEvent, Worker};
+use yew::{Callback, Properties};
 
 use super::simulation::{Engine, Local};
 use super::{Answer, Offers, Request, Source};
 use crate::words::notice;
 
-/// The script that loads the module in the worker, beside the page.
-const SCRIPT: &str = "./worker.js";
+/// What the page starts with.
+#[derive(PartialEq, Properties)]
+pub struct Props {
+    /// The worker, which starts while the module downloads. `None` if the browser refuses one.
+    pub worker: Option<Worker>,
+}
 
 /// A simulation in a worker.
 pub struct Remote {
@@ -27,18 +31,15 @@ pub struct Remote {
 
 /// A simulation in a worker, or in this thread where there are none.
 #[must_use]
-pub fn open(answer: Callback<Answer>) -> Box<dyn Source> {
-    match Remote::open(answer.clone()) {
-        Some(remote) => Box::new(remote),
+pub fn open(props: &Props, answer: Callback<Answer>) -> Box<dyn Source> {
+    match props.worker.clone() {
+        Some(worker) => Box::new(Remote::open(worker, answer)),
         None => Box::new(Local::open(answer)),
     }
 }
 
 impl Remote {
-    fn open(answer: Callback<Answer>) -> Option<Self> {
-        let options = WorkerOptions::new();
-        options.set_type(WorkerType::Module);
-        let worker = Worker::new_with_options(SCRIPT, &options).ok()?;
+    fn open(worker: Worker, answer: Callback<Answer>) -> Self {
         let waiting = std::rc::Rc::new(std::cell::RefCell::new(Some(Vec::new())));
         let on_error = {
             let answer = answer.clone();
@@ -60,7 +61,7 @@ impl Remote {
             })
         };
         worker.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
-        Some(Self { worker, waiting, _on_message: on_message, _on_error: on_error })
+        Self { worker, waiting, _on_message: on_message, _on_error: on_error }
     }
 }
 

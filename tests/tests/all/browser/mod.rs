@@ -14,6 +14,7 @@ mod attached;
 mod board;
 mod captions;
 mod cluster;
+mod download;
 mod frames;
 mod keyboard;
 mod lanes;

@@ -119,7 +119,8 @@ pub fn target() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("it lies in the target folder").to_path_buf()
 }
 
-fn built_page() -> PathBuf {
+/// The folder that is served.
+pub fn built_page() -> PathBuf {
     let folder = std::env::var_os("QUORUMSCOPE_PAGE").map_or_else(|| workspace().join("dist"), PathBuf::from);
     let index = folder.join("index.html");
     assert!(index.is_file(), "there is no page in {}: build it with `cargo xtask page`", folder.display());

@@ -1,0 +1,20 @@
+// Keeps the last result of each slow step, so that an unchanged page builds quickly.
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { deserialize, serialize } from "node:v8";
+
+const FOLDER = fileURLToPath(new URL("../../target/page-cache/", import.meta.url));
+
+/** The result of `make`, from the last call of this name if that had the same `inputs`, a list of Buffers. */
+export async function cached(name, inputs, make) {
+  const key = createHash("sha256").update(process.version).update(Buffer.concat(inputs)).digest();
+  const file = FOLDER + encodeURIComponent(name);
+  const kept = existsSync(file) ? readFileSync(file) : Buffer.alloc(0);
+  if (key.equals(kept.subarray(0, key.length))) return deserialize(kept.subarray(key.length));
+  const result = await make();
+  mkdirSync(FOLDER, { recursive: true });
+  writeFileSync(`${file}.${process.pid}`, Buffer.concat([key, serialize(result)]));
+  renameSync(`${file}.${process.pid}`, file);
+  return result;
+}

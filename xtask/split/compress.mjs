@@ -1,0 +1,24 @@
+// node compress.mjs FOLDER: writes FILE.br and FILE.gz beside each text file and module below the folder.
+import { readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { brotliCompress, constants, gzip } from "node:zlib";
+import { cached } from "./cache.mjs";
+
+/** These have no budget, and brotli's highest level would add seconds to the build. */
+const QUICK = /^docs|standalone/;
+
+const [folder] = process.argv.slice(2);
+
+async function compress(name) {
+  const path = join(folder, name);
+  const bytes = readFileSync(path);
+  const params = { [constants.BROTLI_PARAM_QUALITY]: QUICK.test(name) ? 6 : 11 };
+  const both = () => Promise.all([promisify(brotliCompress)(bytes, { params }), promisify(gzip)(bytes, { level: 9 })]);
+  const [br, gz] = await cached(name, [bytes, readFileSync(new URL(import.meta.url))], both);
+  writeFileSync(`${path}.br`, br);
+  writeFileSync(`${path}.gz`, gz);
+}
+
+const names = readdirSync(folder, { recursive: true }).filter(name => /\.(css|html|js|json|svg|wasm)$/.test(name));
+await Promise.all(names.map(compress));

@@ -1,0 +1,113 @@
+// Makes two modules of one. They share the memory, the globals and the tables, and call each other through table 0.
+//
+// A function of the rest has an empty slot until the rest is linked. The first part checks a slot before it calls it.
+// If the slot is empty, it calls the last slot, where the loader may have put a handler. Without one the call traps.
+// web/static/rest.js is the loader.
+import { createHash } from "node:crypto";
+import { I32, KIND, OP, VOID, instruction, typeIndex, unsigned, withCustomSection, writeModule } from "./binary.mjs";
+import { splitData } from "./data.mjs";
+
+const callees = functions => functions.flatMap(({ code }) => code.filter(({ op }) => op === OP.call).map(i => i.args[0]));
+const numbered = indices => new Map(indices.map((old, index) => [old, index]));
+const rewrite = (body, change) => ({ ...body, code: body.code.flatMap(change) });
+const renumber = (item, numbers) => (item.op === OP.call ? instruction(OP.call, numbers.get(item.args[0])) : item);
+
+/** The element segments that put these functions into their slots. */
+function elements(slots, belongs, numbers) {
+  const segments = [];
+  slots.forEach((index, at) => {
+    if (!belongs(index)) return;
+    const last = segments.at(-1);
+    if (!last || last.at + last.content.length !== at) segments.push({ at, content: [] });
+    segments.at(-1).content.push(numbers.get(index));
+  });
+  return segments;
+}
+
+/** Returns its argument, a slot, once that slot is filled. */
+function guard(module, handlerSlot) {
+  const code = [
+    instruction(OP.get, 0),
+    instruction(OP.tableGet, 0),
+    instruction(OP.isNull),
+    instruction(OP.if, VOID),
+    instruction(OP.const, handlerSlot),
+    instruction(OP.callIndirect, typeIndex(module, [], []), 0),
+    instruction(OP.end),
+    instruction(OP.get, 0),
+    instruction(OP.end),
+  ];
+  return { type: typeIndex(module, [I32], [I32]), locals: [], code };
+}
+
+/** What the first part exports and the rest imports, besides functions. */
+function sharedState({ tables, globals }) {
+  return [
+    { name: "$memory", kind: KIND.memory, index: 0, type: [0, 0] },
+    ...tables.map(({ type }, index) => ({ name: `$table${index}`, kind: KIND.table, index, type: [type, 0, 0] })),
+    ...globals.map(({ type }, index) => ({ name: `$global${index}`, kind: KIND.global, index, type })),
+  ];
+}
+
+/** Gives a slot to each function that the other part calls. Functions are named by their index in the whole module. */
+function plan(module) {
+  const all = [...module.imports, ...module.functions];
+  const isLate = index => all[index].late === true;
+  const defined = [...all.keys()].slice(module.imports.length);
+  const [early, late] = [defined.filter(index => !isLate(index)), defined.filter(isLate)];
+  const calledBy = indices => [...new Set(callees(indices.map(index => all[index])))];
+  const borrowed = calledBy(late).filter(index => !isLate(index)).sort((a, b) => a - b);
+
+  const slots = Array(module.tables[0].size);
+  for (const { at, content } of module.elements) slots.splice(at, content.length, ...content);
+  const slotOf = new Map();
+  slots.forEach((index, slot) => slotOf.set(index, slot));
+  for (const index of [...calledBy(early).filter(isLate), ...borrowed]) {
+    if (!slotOf.has(index)) slotOf.set(index, slots.push(index) - 1);
+  }
+  return { all, isLate, early, late, borrowed, slots, slotOf };
+}
+
+function firstPart(module, { all, isLate, early, slots, slotOf }) {
+  const numbers = numbered([...module.imports.keys(), "guard", ...early]);
+  const check = instruction(OP.call, numbers.get("guard"));
+  const guarded = item => {
+    if (item.op === OP.callIndirect) return [check, item];
+    if (item.op !== OP.call || !isLate(item.args[0])) return renumber(item, numbers);
+    const [callee] = item.args;
+    return [instruction(OP.const, slotOf.get(callee)), check, instruction(OP.callIndirect, all[callee].type, 0)];
+  };
+  const moved = item => (item.kind === KIND.function ? { ...item, index: numbers.get(item.index) } : item);
+  return {
+    ...module,
+    functions: [guard(module, slots.length), ...early.map(index => rewrite(all[index], guarded))],
+    tables: module.tables.with(0, { ...module.tables[0], size: slots.length + 1 }),
+    exports: [...module.exports.map(moved), ...sharedState(module)],
+    elements: elements(slots, index => !isLate(index), numbers),
+  };
+}
+
+function restPart(module, { all, isLate, late, borrowed, slots, slotOf }) {
+  const numbers = numbered([...borrowed, ...late]);
+  const functions = borrowed.map(index => {
+    const type = index < module.imports.length ? all[index].type : unsigned(all[index].type);
+    return { from: "slot", name: `${slotOf.get(index)}`, kind: KIND.function, type };
+  });
+  return {
+    types: module.types,
+    imports: [...functions, ...sharedState(module).map(item => ({ from: "first", ...item }))],
+    functions: late.map(index => rewrite(all[index], item => renumber(item, numbers))),
+    elements: elements(slots, isLate, numbers),
+  };
+}
+
+/** Encodes both parts. The functions marked `late` form the rest. `linked` is the module before wasm-bindgen. */
+export function writeParts(module, linked) {
+  const layout = plan(module);
+  const [first, rest] = [firstPart(module, layout), restPart(module, layout)];
+  const data = splitData(module.data, linked, first.functions);
+  const parts = [writeModule({ ...first, data: data.first }), writeModule({ ...rest, data: data.rest })];
+  // Parts of different builds would link and then corrupt the memory, so the loader compares this digest.
+  const build = createHash("sha256").update(Buffer.concat(parts)).digest("hex").slice(0, 16);
+  return parts.map(part => withCustomSection(part, "build", build));
+}

@@ -1,0 +1,22 @@
+//! Measures how long the page takes to load, beside an older commit. `bench/node/load.mjs` drives the browser.
+
+use crate::{events, page, place};
+use anyhow::Result;
+use std::process::Command;
+
+/// Builds the page and the server of this tree and of `commit`, and visits each `rounds` times.
+pub fn against(commit: &str, rounds: u32) -> Result<()> {
+    let (_, older) = events::check_out(commit)?;
+    let server = ["build", "--locked", "-p", "quorumscope"];
+    for arguments in [&["xtask", "page"][..], &server] {
+        place::run(place::cargo(arguments).current_dir(&older).env_remove("CARGO_TARGET_DIR"))?;
+    }
+    page::build(page::Build::Release)?;
+    place::run(&mut place::cargo(&server))?;
+    let mut command = Command::new("node");
+    command.arg(place::root().join("bench/node/load.mjs")).arg(rounds.to_string());
+    for (target, dist) in [(older.join("target"), older.join("dist")), (place::target(), place::dist())] {
+        command.arg(target.join("debug/quorumscope")).arg(dist);
+    }
+    place::run(&mut command)
+}
