@@ -10,7 +10,8 @@ export function instantiate(source, module, scope = {}) {
   // The language's own objects, such as Uint8Array, stay those of this process.
   const isHosted = name => name in scope && (!(name in globalThis) || /Event|Date|setTimeout/.test(name));
   const hosted = [...new Set(script.match(/\b[A-Z]\w+|setTimeout/g))].filter(isHosted);
-  const run = new Function("globalThis", "self", "window", "global", ...hosted, `${script}; return { initSync, ${names} }`);
+  const body = `${script}; return { initSync, ${names} }`;
+  const run = new Function("globalThis", "self", "window", "global", ...hosted, body);
   const glue = run(scope, scope, scope, scope, ...hosted.map(name => scope[name]));
   return { ...glue, exports: glue.initSync({ module }) };
 }

@@ -128,5 +128,6 @@ export function outlineBranches(module, body, isUnused) {
 export function outlineAll(module, body) {
   const call = addLate(module, body);
   body.locals = [];
-  body.code = [...module.types[body.type].params.map((_, local) => instruction(OP.get, local)), call, instruction(OP.end)];
+  const inputs = module.types[body.type].params.map((_, local) => instruction(OP.get, local));
+  body.code = [...inputs, call, instruction(OP.end)];
 }

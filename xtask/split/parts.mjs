@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { I32, KIND, OP, VOID, instruction, typeIndex, unsigned, withCustomSection, writeModule } from "./binary.mjs";
 import { splitData } from "./data.mjs";
 
-const callees = functions => functions.flatMap(({ code }) => code.filter(({ op }) => op === OP.call).map(i => i.args[0]));
+export const callees = ({ code }) => code.filter(({ op }) => op === OP.call).map(({ args }) => args[0]);
 const numbered = indices => new Map(indices.map((old, index) => [old, index]));
 const rewrite = (body, change) => ({ ...body, code: body.code.flatMap(change) });
 const renumber = (item, numbers) => (item.op === OP.call ? instruction(OP.call, numbers.get(item.args[0])) : item);
@@ -55,7 +55,7 @@ function plan(module) {
   const isLate = index => all[index].late === true;
   const defined = [...all.keys()].slice(module.imports.length);
   const [early, late] = [defined.filter(index => !isLate(index)), defined.filter(isLate)];
-  const calledBy = indices => [...new Set(callees(indices.map(index => all[index])))];
+  const calledBy = indices => [...new Set(indices.flatMap(index => callees(all[index])))];
   const borrowed = calledBy(late).filter(index => !isLate(index)).sort((a, b) => a - b);
 
   const slots = Array(module.tables[0].size);

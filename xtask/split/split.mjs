@@ -1,7 +1,7 @@
 // Splits a wasm module into the code that a first visit runs, and the rest (docs/decisions/download-size.md).
 import { KIND, OP, Reader, instruction, readBody, readModule, subsection, writeModule } from "./binary.mjs";
 import { outlineAll, outlineBranches, startsBranch } from "./outline.mjs";
-import { writeParts } from "./parts.mjs";
+import { callees, writeParts } from "./parts.mjs";
 
 /** Probes write to the lowest addresses. They are the far end of Rust's stack of 1 MiB. */
 const MOST_PROBES = 1 << 19;
@@ -31,9 +31,8 @@ function instrument(module) {
 /** The functions that stay whole, and all that they call. */
 function keptWhole(module, bodyAt) {
   const found = new Set(module.functions.filter(({ name }) => ALLOCATORS.test(name) || UNPREDICTABLE.test(name)));
-  for (const { code } of found) {
-    const callees = code.filter(({ op }) => op === OP.call).map(({ args }) => bodyAt(args[0]));
-    callees.filter(Boolean).forEach(callee => found.add(callee));
+  for (const body of found) {
+    for (const callee of callees(body).map(bodyAt).filter(Boolean)) found.add(callee);
   }
   return found;
 }

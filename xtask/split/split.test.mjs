@@ -7,7 +7,8 @@ import visit, { play } from "./visit-figure.mjs";
 
 const read = path => readFileSync(new URL(`../../${path}`, import.meta.url));
 // Node 20 would take a .js file for CommonJS.
-const { link, onMissing } = await import(`data:text/javascript;base64,${read("web/static/rest.js").toString("base64")}`);
+const loader = read("web/static/rest.js").toString("base64");
+const { link, onMissing } = await import(`data:text/javascript;base64,${loader}`);
 const compile = ending => new WebAssembly.Module(read(`target/element/engine${ending}.wasm`));
 const [whole, first, rest] = ["_bg", ".first", ".rest"].map(compile);
 const start = module => instantiate(read("target/element/engine.js").toString(), module);

@@ -3,6 +3,9 @@
 import { Window } from "happy-dom";
 
 const FRAME_MS = 100;
+const MOUSE = { pointerType: "mouse", isPrimary: true };
+const HOVER = ["pointerover", "pointermove"];
+const CLICK = [...HOVER, "pointerdown", "mousedown", "pointerup", "click", "pointerleave"];
 const define = (object, name, value) => Object.defineProperty(object, name, { value, configurable: true });
 
 /** Messages and timers without a delay. */
@@ -77,9 +80,7 @@ async function open(instantiate, device) {
     const target = document.querySelector(`[data-testid="${name}"]`);
     if (!target) throw new Error(`the page has no "${name}": update xtask/split/visit-page.mjs`);
     target.focus();
-    for (const type of ["pointerover", "pointermove", "pointerdown", "mousedown", "pointerup", "click", "pointerleave"]) {
-      fire(target, window.PointerEvent, type, { pointerType: "mouse", isPrimary: true, buttons: 1, detail: 1, clientX });
-    }
+    for (const type of CLICK) fire(target, window.PointerEvent, type, { ...MOUSE, buttons: 1, detail: 1, clientX });
     await wait(2);
   };
   const press = async (...keys) => {
@@ -90,7 +91,7 @@ async function open(instantiate, device) {
   };
   const point = async () => {
     for (const target of document.querySelectorAll("[data-word], [data-testid]")) {
-      for (const type of ["pointerover", "pointermove"]) fire(target, window.PointerEvent, type, { pointerType: "mouse" });
+      for (const type of HOVER) fire(target, window.PointerEvent, type, MOUSE);
       if (target.matches("[data-word]")) await wait(1);
     }
   };

@@ -1,11 +1,7 @@
-//! How does the page come into being, and how is it served?
+//! Builds the page into `dist/` and serves it.
 //!
-//! The file names in `dist/` are stable: `index.html`, `quorumscope_web.js`,
-//! `quorumscope_web_bg.wasm`, and whatever lies in `web/static/`. One wasm
-//! module serves the page and its worker; another, which is fetched when it is
-//! needed, reads and writes trace files. The page is put together beside the
-//! target directory and moved into place at the end, so that an interrupted
-//! build leaves the old one. Read next: `size.rs` for the budget.
+//! One wasm module serves the page and its worker; `size.rs` splits it in two. Another module reads and writes trace
+//! files. The build assembles the page in a staging folder, so an interrupted build leaves the old page.
 
 use crate::{element, place, size, tools};
 use anyhow::{Context as _, Result, bail};

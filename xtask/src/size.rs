@@ -14,11 +14,11 @@ type Files = fn(&str) -> bool;
 /// Each download and its limit in bytes of brotli.
 const BUDGETS: [(&str, u64, Files); 6] = [
     ("the page's first view", 400_000, opens_the_page),
-    ("the rest of the page", 620_000, |name| name == "quorumscope_web.rest.wasm"),
+    ("the rest of the page", 580_000, |name| name == "quorumscope_web.rest.wasm"),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 250_000, runs_a_figure),
-    ("the rest of a figure", 480_000, |name| name == "quorum-scope.rest.wasm"),
+    ("the rest of a figure", 470_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// A new file counts here unless it belongs to something else.

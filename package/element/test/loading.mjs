@@ -7,7 +7,8 @@ const REST = /\.rest\.wasm/;
 const modules = (page) => page.fetched.filter((path) => path.endsWith(".wasm"));
 
 inTab("a Raft figure plays and takes commands with the first part alone", async (page) => {
-  await visit(page, '<quorum-scope id="figure" scenario="split-brain" pause-at="none" speed="100" autoplay></quorum-scope>');
+  const attributes = 'scenario="split-brain" pause-at="none" speed="100" autoplay';
+  await visit(page, `<quorum-scope ${attributes}></quorum-scope>`);
   await events(page, "end");
   await page.getByRole("button", { name: "Crash n2" }).click();
   await page.getByRole("button", { name: "Restart n2" }).waitFor();
@@ -16,7 +17,8 @@ inTab("a Raft figure plays and takes commands with the first part alone", async 
 
 inTab("another protocol fetches the rest, says if that fails, and tries again", async (page) => {
   await visit(page, '<quorum-scope id="figure" scenario="leader-election"></quorum-scope>');
-  const change = (protocol) => page.evaluate((protocol) => Object.assign(figure, { scenario: "", protocol }).ready, protocol);
+  const change = (protocol) =>
+    page.evaluate((protocol) => Object.assign(figure, { scenario: "", protocol }).ready, protocol);
   await page.route(REST, (route) => route.abort());
   await assert.rejects(change("pbft"), REST);
   await page.getByText(REST).waitFor();
