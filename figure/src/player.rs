@@ -7,6 +7,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::scenario::{RunError, Scenario};
 use quorumscope_lab::trace::lanes::Lanes;
+use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
@@ -15,6 +16,7 @@ use crate::recording::{Event, Recording};
 use crate::scene::lanes;
 use crate::scene::motion::{Loss, Micros};
 use crate::script::Script;
+use crate::speed::latency;
 
 /// How far the run is known ahead of the cursor, in milliseconds of playback. It covers the widest window of lanes.
 const AHEAD_MS: f64 = 20_000.0;
@@ -89,8 +91,11 @@ impl Figure {
         let Script { scenario, captions, start, end } = &self.script;
         let said = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
         let steps = scenario.steps.iter().map(|step| step.at);
+        // A pre-vote has no headline. It starts a round trip before its election.
+        let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
+        let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario) as u64)));
         let (mut last, mut next) = (at.min(*start), self.known());
-        for beat in said.chain(steps).chain(self.events().iter().map(|event| event.at)) {
+        for beat in said.chain(steps).chain(pre_votes).chain(self.events().iter().map(|event| event.at)) {
             if beat <= at {
                 last = last.max(beat);
             } else {

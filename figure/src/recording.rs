@@ -6,11 +6,11 @@ use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
-/// A figure stops after so many records. Five idle Raft nodes take about two minutes to make them.
+/// A figure stops after so many records.
 pub const MAX_RECORDS: u64 = 100_000;
 
 /// Events in one slice of work, without and with signatures to verify.
-const SLICE: (u32, u32) = (128, 6);
+const SLICE: (u32, u32) = (48, 4);
 
 /// Something in a run that a host page may react to.
 #[derive(Clone, Debug, PartialEq, Eq)]

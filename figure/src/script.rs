@@ -73,9 +73,9 @@ impl Script {
             script.read_captions(&text)?;
         }
 
+        let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
         let first_caption = script.captions.first().map(|(at, _)| *at);
-        let key = named.and_then(|named| named.key().or(first_caption)).unwrap_or_default();
-        let lead = Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
+        let lead = named.and_then(|named| first_caption.or(named.key().map(before))).unwrap_or_default();
         script.start = options.start.unwrap_or(if options.end.is_some_and(|end| end <= lead) { Time(0) } else { lead });
         let waits = script.scenario.steps.iter().any(|step| step.wait.is_some());
         let plays_all = (waits || (has_until && !is_name)) && script.start < until && until <= SHORT;

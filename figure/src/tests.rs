@@ -192,3 +192,31 @@ fn a_busy_run_is_simulated_in_slices_and_ends_at_the_limit() {
     assert!(slices > 50 && end < ms(10_000), "{slices} slices up to {end:?}");
     assert!(figure.narration(end).starts_with("The figure ends here"));
 }
+
+#[test]
+fn lanes_show_the_messages_that_a_partition_drops() {
+    let mut figure = prepared("split-brain", ms(700));
+    let mut shows_loss = |from, to| {
+        let look = Look { panels: vec![Panel::Lanes], window: Some((from, to)), theme: Theme::Page, ..Look::default() };
+        figure.frame(to, &look).contains("stroke-bad")
+    };
+    assert!(!shows_loss(ms(500), ms(580)));
+    assert!(shows_loss(ms(620), ms(700)));
+}
+
+#[test]
+fn built_in_captions_stand_at_events_of_their_runs() {
+    for name in names() {
+        let Script { captions, scenario, .. } = Script::read(name, &Options::default()).expect(name);
+        let Some((last, _)) = captions.last() else { continue };
+        let figure = prepared(name, *last);
+        // The first caption sets the scene.
+        for (at, text) in &captions[1..] {
+            let (before, after) = (Time(at.0.saturating_sub(30_000)), Time(at.0 + 5_000));
+            let has_step = scenario.steps.iter().any(|step| (before..=*at).contains(&step.at));
+            assert!(has_step || figure.narration(before) != figure.narration(after), "{name}: {text}");
+        }
+        let reseeded = Script::read(name, &Options { seed: Some(99), ..Options::default() }).expect(name);
+        assert!(reseeded.captions.is_empty(), "{name}");
+    }
+}

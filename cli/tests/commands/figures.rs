@@ -1,6 +1,7 @@
 //! Does `figure` draw what its arguments say?
 
 use std::fs;
+use std::path::Path;
 
 use super::{folder, quorumscope, refused, shipped, text};
 
@@ -46,4 +47,20 @@ fn a_figure_refuses_bad_input_in_one_line() {
         let line = refused(&[&["figure"], arguments].concat());
         assert!(line.contains(part), "{line}");
     }
+}
+
+#[test]
+fn the_documented_commands_draw_the_documented_figures() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
+    let (page, mut compared) = (read("figures.md"), 0);
+    for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
+        let (arguments, file) = command.split_once(" --out ").expect("it names a file");
+        let svg = figure(arguments);
+        if page.contains(&format!("]({file})")) {
+            assert!(svg == read(file), "{file} is stale; run in docs/: quorumscope figure {command}");
+            compared += 1;
+        }
+    }
+    assert_eq!(compared, 2);
 }

@@ -96,9 +96,9 @@ fn messages(pen: &mut Pen, moment: &Moment<'_>, layout: &Layout, look: &Look) {
         let way = stroke(ink, 1.0);
         pen.path(&moving.lane.path(), if between_nodes { way } else { way.dashed(2.0, 4.0) });
         pen.path(&glyph::tip(moving.lane.bend, moving.lane.to), fill(ink));
-        pen.sprite(Layer::Ground, key, Motion::Opacity(0.5));
+        pen.sprite(Layer::Ground, key, Motion::Opacity(if moment.view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 }));
 
-        message(pen, &face, Point::default(), 0.85);
+        message(pen, &face, Point::default(), (layout.radius / 26.0).min(0.85));
         if moving.message.held {
             pen.circle(Point::default(), 15.0, stroke(MUTED, 1.4).dashed(2.0, 4.0));
         }
@@ -145,8 +145,8 @@ fn legend(pen: &mut Pen, view: &View, size: Size) {
     let plain = font(MUTED, 11.0).anchor(Anchor::Start);
     let mut place = |words: &str| {
         let here = at;
-        at.x += plain.width(words) + 26.0;
-        (at.x <= size.width + 6.0).then_some(here)
+        at.x += plain.width(words) + 31.0;
+        (at.x <= size.width + 8.0).then_some(here)
     };
     for term in table::legend_terms(view, (size.width / 200.0) as usize) {
         let words = face::term(view.runs(), view.epoch_of(term), term);

@@ -14,7 +14,7 @@ use crate::scene::table::{self, Cell};
 const GUTTER: f64 = 48.0;
 const HEAD: f64 = 22.0;
 /// The least width of a column.
-const COLUMN: f64 = 68.0;
+const COLUMN: f64 = 71.0;
 
 pub(super) fn draw(pen: &mut Pen, view: &View, size: Size) {
     let room = size.width - GUTTER - 6.0;
@@ -69,7 +69,7 @@ fn cell(pen: &mut Pen, cell: &Cell, corner: Point, (width, height): (f64, f64), 
     let at = corner.moved(5.0, height / 2.0 + letters * 0.35);
     let (term, bold) = (entry.term.within_instance().0.to_string(), font(ink, letters).bold().anchor(Anchor::Start));
     pen.text(at, &term, bold);
-    let plain = font(ink, letters).anchor(Anchor::End);
-    let label = plain.fit(&face::entry(entry).label, width - 12.0 - bold.width(&term));
+    let plain = font(ink, letters * 0.93).anchor(Anchor::End);
+    let label = plain.fit(&face::entry(entry).label, width - 17.0 - bold.width(&term));
     pen.text(at.moved(width - 10.0, 0.0), &label, plain);
 }

@@ -99,13 +99,13 @@ fn label(pen: &mut Pen, shape: &NodeShape, layout: &Layout) {
         pen.text(seam.moved(-2.5, 0.0), &name, bold.anchor(Anchor::End));
         return pen.text(seam.moved(2.5, 0.0), &words, role.anchor(Anchor::Start));
     }
-    let margin = layout.size.width / 2.0 - right.abs();
-    let room = if layout.has_margins() { margin - gap } else { 2.0 * margin.min(right.abs()) };
+    let (margin, beside) = (layout.size.width / 2.0 - right.abs(), gap + 6.0);
+    let room = if layout.has_margins() { margin - beside } else { 2.0 * margin.min(right.abs()) };
     let lines = wrap(&words, role, room - 4.0, layout.has_margins() || upper);
     let height = LEADING * lines.len() as f64;
     let (mut at, anchor) = match layout.has_margins() {
-        true if right > 0.0 => (at.moved(gap, 4.0 - height / 2.0), Anchor::Start),
-        true => (at.moved(-gap, 4.0 - height / 2.0), Anchor::End),
+        true if right > 0.0 => (at.moved(beside, 4.0 - height / 2.0), Anchor::Start),
+        true => (at.moved(-beside, 4.0 - height / 2.0), Anchor::End),
         false if upper => (at.moved(0.0, -gap - height), Anchor::Middle),
         false => (at.moved(0.0, gap + 7.0), Anchor::Middle),
     };

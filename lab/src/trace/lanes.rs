@@ -188,10 +188,22 @@ impl Span {
     }
 
     fn end(&mut self, message: RecordId, at: Time, end: End) {
-        let Some(key) = self.view.copy_meant(message, at) else { return };
+        let Some(key) = self.view.copy_meant(message, at) else { return self.lose_at_once(message, at, end) };
         if let Some(flight) = self.flying.remove(&key).and_then(|at| self.lanes.flights.get_mut(at)) {
             flight.end = end;
         }
+    }
+
+    /// The network drops some messages as they leave, as at a cut link. The view never has those in flight.
+    fn lose_at_once(&mut self, message: RecordId, departed: Time, end: End) {
+        let sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
+        let (Some((from, sent)), End::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else { return };
+        if self.lanes.flights.len() >= MOST_FLIGHTS {
+            self.lanes.left_out += 1;
+            return;
+        }
+        let (from, to, face) = (Endpoint::Node(from), Endpoint::Node(sent.to), face::peer(&sent.message));
+        self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, face });
     }
 
     fn look_at_nodes(&mut self, changed: Option<NodeId>, commit: Option<LogIndex>, at: Time) {

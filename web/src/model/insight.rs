@@ -233,7 +233,9 @@ fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
 
 /// What a copy of a message waits for, where it has not left at a position.
 fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<Unsent> {
-    let left = timeline.departure(id, copy).filter(|left| *left > position)?;
+    // A message that the network drops at once has no departure.
+    let sent = || timeline.find(id).map(|record| record + 1);
+    let left = timeline.departure(id, copy).or_else(sent).filter(|left| *left > position)?;
     if view.nodes.values().any(|node| node.waiting.contains_key(&id)) {
         return Some(Unsent::Disk);
     }

@@ -55,18 +55,18 @@ macro_rules! kinds {
 
 kinds! {
     Append: Square, "A", Filled, "append", "Raft, hybrid: append with entries";
-    AppendReply: Square, "A", Answer, "its answer", "its answer; hybrid: the acknowledgement";
+    AppendReply: Square, "A", Answer, "append reply", "its answer; hybrid: the acknowledgement";
     Heartbeat: Dot, "", Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
     VoteRequest: Diamond, "V", Filled, "vote request", "Raft: asks for a vote";
-    VoteReply: Diamond, "V", Answer, "its answer", "its answer; hybrid: a vote for the next term";
+    VoteReply: Diamond, "V", Answer, "vote reply", "its answer; hybrid: a vote for the next term";
     PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: would you vote for me?";
-    PreVoteReply: Triangle, "P", Answer, "its answer", "its answer";
+    PreVoteReply: Triangle, "P", Answer, "pre-vote reply", "its answer";
     ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
     ClientAnswer: Pill, "C", Answer, "answer to a client", "its answer: +, −, or ? if the outcome is unknown";
     Snapshot: Block, "S", Filled, "part of a snapshot", "a part of a snapshot, or of a proven state";
-    SnapshotReply: Block, "S", Answer, "its answer", "how much of it has come, or which part is wanted";
+    SnapshotReply: Block, "S", Answer, "snapshot reply", "how much of it has come, or which part is wanted";
     ReadIndex: Pill, "R", Filled, "read index wanted", "Raft: asks for a read index";
-    ReadIndexReply: Pill, "R", Answer, "its answer", "its answer";
+    ReadIndexReply: Pill, "R", Answer, "read index reply", "its answer";
     TimeoutNow: Diamond, "T", Filled, "order to campaign", "Raft: order to campaign at once";
     Forwarded: Pill, "F", Filled, "request, passed on", "requests that a node forwards to the leader";
     Proposal: Square, "P", Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
