@@ -9,6 +9,7 @@ mod failure;
 mod figure;
 mod number;
 mod operator;
+mod reference;
 mod report;
 mod run;
 mod serve;
@@ -49,6 +50,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    #[command(hide = true)]
+    Reference,
     Serve(serve::Serve),
     Run(run::Arguments),
     Explore(explore::Arguments),
@@ -64,6 +67,7 @@ fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let done = match &arguments.command {
+        Command::Reference => reference::run(Arguments::command()),
         Command::Serve(arguments) => Ok(serve::run(arguments)),
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),

@@ -14,6 +14,7 @@
 //! ```
 
 mod draw;
+pub mod glossary;
 pub mod lessons;
 mod named;
 mod player;

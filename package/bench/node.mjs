@@ -1,6 +1,6 @@
 // Measures the package under Node; prints what was seen as JSON.
 import { readFile } from "node:fs/promises";
-import init, { Simulation } from "./package/node.js";
+import init, { Simulation } from "./package/index.js";
 import { measure } from "./events.mjs";
 
 await init();

@@ -44,7 +44,8 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
     for (const name of [...OPTIONS.map(propertyOf), "captions"].filter((name) => Object.hasOwn(this, name))) {
       const value = this[name];
       delete this[name];
-      this[name] = value;
+      // Instant navigation in MkDocs Material assigns `src` to itself, which must not remove the attribute.
+      if (value !== undefined) this[name] = value;
     }
     this.#showFrame();
     if (!globalThis.IntersectionObserver) return;

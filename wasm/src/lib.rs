@@ -13,6 +13,7 @@
 
 mod convert;
 mod error;
+mod memory;
 pub mod past;
 pub mod shapes;
 mod simulation;

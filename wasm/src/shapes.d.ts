@@ -2,7 +2,7 @@
 export interface SimulationOptions {
   /** A scenario document (TOML); it says protocol and nodes itself. */
   scenario?: string;
-  protocol?: "raft";
+  protocol?: "raft" | "paxos" | "pbft" | "hotstuff" | "hybrid";
   /** How many nodes, 1 to 99; 5 where nobody says. */
   nodes?: number;
   /** A whole number below 2^53; the same seed gives the same run. */
@@ -47,7 +47,7 @@ export interface View {
 export interface NodeView {
   id: string;
   liveness: "down" | "up" | "paused" | "crashed" | "broken";
-  role: "follower" | "pre-candidate" | "candidate" | "leader" | "learner" | "observer";
+  role: "follower" | "pre-candidate" | "candidate" | "leader" | "learner" | "observer" | "edge";
   term: number;
   votedFor?: string;
   leader?: string;
@@ -131,4 +131,11 @@ export interface TraceRecord {
 }
 
 /** What went wrong: every error that is thrown is an `Error` with one of these codes. */
-export type ErrorCode = "bad-options" | "bad-scenario" | "bad-operation" | "bad-node" | "bad-command" | "bad-time";
+export type ErrorCode =
+  | "bad-options"
+  | "bad-scenario"
+  | "bad-operation"
+  | "bad-node"
+  | "bad-command"
+  | "bad-time"
+  | "not-initialized";

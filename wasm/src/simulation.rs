@@ -13,6 +13,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::convert;
 use crate::error::Error;
+use crate::memory;
 use crate::past::{ByHand, History};
 use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 
@@ -24,6 +25,9 @@ const LONGEST: Time = Time(3_600_000_000);
 
 /// How many events happen between two collections of their records, which bounds what waits to be collected.
 const EVENTS_PER_COLLECTION: u32 = 1_024;
+
+/// How much virtual time a run without records covers between two looks at its memory.
+const SLICE_MICROS: u64 = 250_000;
 
 /// A cluster, its network, its disks and its clients, in virtual time. The
 /// same options and commands give the same run, and the same digest, anywhere.
@@ -253,11 +257,16 @@ impl Simulation {
                 self.collect();
             }
         }
+        while let Some(pause) = self.run.next_at().map(|at| Time(at.0 + SLICE_MICROS)).filter(|at| *at < until) {
+            self.run.run_until(pause);
+            memory::reserve();
+        }
         self.run.run_until(until);
         self.collect();
     }
 
     fn collect(&mut self) {
+        memory::reserve();
         if let Some(history) = &mut self.history {
             history.extend(self.run.take_records());
         }

@@ -4,7 +4,7 @@
 //! builds use one core each, so they run beside the native builds. The tests run last, with the machine to themselves.
 //! Left out: a check against the database of advisories, which a build without network cannot reach.
 
-use crate::{house, licences, package, page, place, size, tools};
+use crate::{house, licences, package, page, place, site, size, tools};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 12] = [
+const STEPS: [Step; 13] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -29,6 +29,7 @@ const STEPS: [Step; 12] = [
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
+    Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 
 /// All crates but the benchmark, which compiles other Raft libraries.
@@ -42,7 +43,8 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     }
     let chosen = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
     let start = Instant::now();
-    let (last, builds): (Vec<_>, Vec<_>) = STEPS.iter().filter(chosen).partition(|step| step.name == "tests");
+    let (last, builds): (Vec<_>, Vec<_>) =
+        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "site"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = place::join(|| lane(others), || lane(shipped));
@@ -104,17 +106,28 @@ fn build_tests() -> Result<()> {
 /// Cargo builds the program before it runs the first test, for the program's own tests:
 /// a build of the program alone would compile core and laboratory once more.
 fn tests() -> Result<()> {
+    build_missing()?;
+    let mut command = place::cargo(&["test", "--locked", "--no-fail-fast"]);
+    place::run(command.env("QUORUMSCOPE_BIN", place::binary()).env("QUORUMSCOPE_PAGE", place::dist()))?;
+    // With this program's own features, so that its dependencies are built already.
+    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", "wasm-pack"]))
+}
+
+fn site_works() -> Result<()> {
+    build_missing()?;
+    build_tests()?;
+    site::test()
+}
+
+/// Builds the page and the package for a step that runs alone.
+fn build_missing() -> Result<()> {
     if !place::dist().join("index.html").exists() {
         page::build(page::Build::Release)?;
     }
     if !package::folder().join("package.json").exists() {
         package::build()?;
     }
-    let binary = place::target().join("debug/quorumscope").with_extension(std::env::consts::EXE_EXTENSION);
-    let mut command = place::cargo(&["test", "--locked", "--no-fail-fast"]);
-    place::run(command.env("QUORUMSCOPE_BIN", binary).env("QUORUMSCOPE_PAGE", place::dist()))?;
-    // With this program's own features, so that its dependencies are built already.
-    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", "wasm-pack"]))
+    Ok(())
 }
 
 fn wasm_in_node() -> Result<()> {

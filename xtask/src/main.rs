@@ -19,6 +19,7 @@ mod package;
 mod page;
 mod peers;
 mod place;
+mod site;
 mod size;
 mod tools;
 
@@ -44,6 +45,13 @@ enum Task {
     },
     /// Build the npm package into target/package/
     Package,
+    /// Build the page into dist/ and the documentation site into dist/docs/
+    Docs,
+    /// Test the npm package in site generators, frameworks, runtimes and bundlers
+    EmbedMatrix {
+        /// Rows of docs/embed-matrix.md to run; all of them without a name
+        names: Vec<String>,
+    },
     /// Measure simulated events per second: native, and the npm package under Node and in Chromium
     BenchEvents {
         /// How many heavy seeds
@@ -112,6 +120,15 @@ fn start(task: Task) -> Result<ExitCode> {
         }
         Task::Package => {
             package::build()?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Task::Docs => {
+            page::build_with_server()?;
+            site::build()?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Task::EmbedMatrix { names } => {
+            package::matrix(&names)?;
             Ok(ExitCode::SUCCESS)
         }
         Task::BenchEvents { seeds, rounds, against } => {

@@ -3,7 +3,7 @@
 //! One wasm module serves the page and its worker; `size.rs` splits it in two. Another module reads and writes trace
 //! files. The build assembles the page in a staging folder, so an interrupted build leaves the old page.
 
-use crate::{element, place, size, tools};
+use crate::{element, place, site, size, tools};
 use anyhow::{Context as _, Result, bail};
 use std::ffi::OsString;
 use std::fs;
@@ -70,7 +70,7 @@ pub fn build(build: Build) -> Result<()> {
 }
 
 /// Whether Node 20 or newer and npm are installed.
-fn has_node() -> bool {
+pub fn has_node() -> bool {
     let check = "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)";
     tools::has("npm") && place::output(Command::new("node").args(["--eval", check])).is_ok()
 }
@@ -117,16 +117,25 @@ fn put_in_place(staging: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Builds the page and the binary that serves it.
+pub fn build_with_server() -> Result<()> {
+    // The page's build ends with minutes on one core; the server is built beside it.
+    let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
+    let (page, server) = place::join(|| build(Build::Release), server);
+    page.and(server)
+}
+
 /// Builds the page and serves it; `arguments` go to `quorumscope serve`.
 pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
     if let Some(taken) = taken(arguments) {
         eprintln!("error: {taken} is in use: stop what listens there, or choose another with --listen 127.0.0.1:0");
         return Ok(ExitCode::from(3));
     }
-    // The page's build ends with minutes on one core; the server is built beside it.
-    let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
-    let (page, server) = place::join(|| build(Build::Release), server);
-    page.and(server)?;
+    build_with_server()?;
+    match site::build() {
+        Ok(()) => eprintln!("the documentation is at /docs/ of the address below"),
+        Err(error) => eprintln!("note: serving the page without /docs/: {error:#}"),
+    }
     let fixed = ["run", "--locked", "-p", "quorumscope", "--", "serve", "--page"];
     let mut command = place::cargo(&fixed);
     command.arg(place::dist()).args(arguments);

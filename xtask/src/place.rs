@@ -18,6 +18,11 @@ pub fn target() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |folder| root().join(folder))
 }
 
+/// The binary `quorumscope`, as the profiles `dev` and `test` build it.
+pub fn binary() -> PathBuf {
+    target().join("debug/quorumscope").with_extension(env::consts::EXE_EXTENSION)
+}
+
 /// The finished page.
 pub fn dist() -> PathBuf {
     root().join("dist")

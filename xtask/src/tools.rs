@@ -73,9 +73,14 @@ pub fn bindgen(module: &Path, name: &str) -> Bindgen {
 
 /// Installs the packages of `xtask/package-lock.json`, unless they are installed already.
 pub fn npm() -> Result<()> {
+    npm_in("xtask")
+}
+
+/// Does the same for the lock file of another folder.
+pub fn npm_in(folder: &str) -> Result<()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock();
-    let folder = place::root().join("xtask");
+    let folder = place::root().join(folder);
     let (wanted, stamp) = (fs::read(folder.join("package-lock.json"))?, folder.join("node_modules/.installed"));
     if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
         return Ok(());

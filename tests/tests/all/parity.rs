@@ -54,7 +54,7 @@ fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
 /// Prints digest and events of each scenario in a JSON file.
 const REPLAY: &str = r#"
     import { readFileSync } from "node:fs";
-    import init, { Simulation } from "./node.js";
+    import init, { Simulation } from "./index.js";
     await init();
     for (const scenario of JSON.parse(readFileSync(process.argv[1]))) {
         const sim = new Simulation({ scenario, records: false });

@@ -6,10 +6,10 @@
 //! at, stays until one leaves it, and goes with Escape (WCAG 2.2, 1.4.13). What
 //! assistive technology reads stands in a list that is never drawn.
 
+use quorumscope_figure::glossary::{NUMBER, WORDS};
 use yew::prelude::*;
 
 use crate::js::{self, Touch};
-use crate::words::glossary::{NUMBER, WORDS};
 
 /// So long a pointer rests before something opens or closes, in milliseconds.
 const REST_MS: i32 = 350;

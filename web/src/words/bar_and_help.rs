@@ -181,6 +181,8 @@ pub mod help {
     /// What the page is, in one line.
     pub const ABOUT: &str =
         "Every picture, panel and mark shows one instant of one recorded run. Move the cursor and all of them follow.";
+    /// The link to the documentation site.
+    pub const DOCS: &str = "Read the documentation";
     /// Key and what it does.
     pub const KEYS: [(&str, &str); 27] = [
         ("Space", "play, pause"),

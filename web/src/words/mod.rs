@@ -8,7 +8,6 @@
 
 mod acts;
 mod bar_and_help;
-pub mod glossary;
 mod inspectors;
 pub mod lanes;
 mod lessons;

@@ -1,0 +1,175 @@
+// The rows of site generators. docs/embedding.md supplies the configuration and the commands; this file adds the pages.
+import assert from "node:assert/strict";
+import { appendFileSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { GUIDE, SCENARIO, checkFigure, checkKeys, checkStarts } from "./figures.mjs";
+
+const THREE_LINES = GUIDE.find(({ language }) => language === "md").code;
+const BLOCK = `\`\`\`toml\n${SCENARIO}\n\`\`\``;
+const RAW = {
+  script: `<script type="application/toml" id="s">\n${SCENARIO}\n</script>\n\n<quorum-scope scenario="#s"></quorum-scope>`,
+  src: '<quorum-scope src="/run.toml"></quorum-scope>',
+};
+
+const home = (link = "guide/figures.md") => `# Home\n\n[Go on](${link})\n\n${THREE_LINES}`;
+const figures = (raw) => `# Figures\n\nA code block:\n\n${BLOCK}\n\nThe raw form:\n\n${RAW[raw]}\n`;
+const withFrontMatter = (page) => page.replace(/^# (.*)/, "---\ntitle: $1\n---");
+
+/** Opens the first page, follows its link to a nested page with both forms, and then loads that page directly. */
+async function visit({ page, screenshot }, url, { raw = "script", navigates = false }) {
+  const all = page.locator("quorum-scope");
+  await page.goto(url);
+  await checkStarts(all);
+  await page.evaluate(() => (window.sameDocument = true));
+  await page.getByRole("link", { name: "Go on" }).first().click();
+  const checkBoth = async () => {
+    await all.nth(1).waitFor();
+    for (const figure of await all.all()) await checkFigure(figure);
+    assert.equal(await all.count(), 2);
+  };
+  await checkBoth();
+  assert.equal(await page.evaluate(() => "sameDocument" in window), navigates, "client navigation");
+  if (navigates) await page.goto(page.url().replace(/figures$/, "figures/")).then(checkBoth);
+  await all.first().scrollIntoViewIfNeeded();
+  await screenshot();
+  await checkKeys(all.first());
+  return ["three lines", "code block", `raw ${raw}`, "keys", ...(navigates ? ["client navigation"] : [])];
+}
+
+/** A row that writes `files`, follows the guide's `recipe`, and visits the folder `output`. */
+function site({ tools, recipe, files, output, start = "", amend, ...expectations }) {
+  async function check(project) {
+    const url = await project.serve(output);
+    project.write(files);
+    await project.follow(recipe, () => amend?.(project, url));
+    return visit(project, `${url}/${start}`, expectations);
+  }
+  return { tools, check };
+}
+
+const append = ({ folder }, file, text) => appendFileSync(join(folder, file), text);
+
+const STARLIGHT_CONTENT = `import { defineCollection } from "astro:content";
+import { docsLoader } from "@astrojs/starlight/loaders";
+import { docsSchema } from "@astrojs/starlight/schema";
+export const collections = { docs: defineCollection({ loader: docsLoader(), schema: docsSchema() }) };`;
+
+const ANTORA_FIGURES = `= Figures
+
+include::partial$quorum-scope.adoc[]
+
+[source,toml]
+----
+${SCENARIO}
+----
+
+++++
+${RAW.script}
+++++
+`;
+
+async function rustdoc(project) {
+  const comment = (text) => text.replace(/^.*/gm, (line) => `//! ${line}`.trimEnd());
+  project.write({
+    "Cargo.toml": '[package]\nname = "example"\nedition = "2024"\n[workspace]',
+    "src/lib.rs": `${comment(home("figures"))}\npub mod figures;`,
+    "src/figures.rs": comment(figures("script")),
+  });
+  await project.follow("rustdoc");
+  const url = pathToFileURL(join(project.folder, "target/doc/example/index.html")).href;
+  return [...(await visit(project, url, {})), "from disk"];
+}
+
+async function reveal({ page, folder, write, follow, serve, screenshot }) {
+  symlinkSync(join(folder, "../node_modules/reveal.js"), join(folder, "node_modules/reveal.js"));
+  write({ "slides.md": [THREE_LINES, BLOCK, RAW.script, "The end"].join("\n\n---\n\n") });
+  await follow("reveal.js");
+  await page.goto(await serve("."));
+  const figure = (slide) => page.locator("quorum-scope").nth(slide);
+  await checkStarts(figure(0));
+  for (const slide of [1, 2]) {
+    await page.keyboard.press("ArrowRight");
+    await page.waitForURL(`**/#/${slide}`);
+    await checkFigure(figure(slide));
+  }
+  await screenshot();
+  await checkKeys(figure(2));
+  await page.waitForURL("**/#/3");
+  return ["three lines", "code block", "raw script", "keys"];
+}
+
+export const GENERATORS = {
+  mdbook: site({
+    recipe: "mdBook",
+    output: "book",
+    files: {
+      "src/SUMMARY.md": "- [Home](index.md)\n- [Figures](guide/figures.md)",
+      "src/index.md": home(),
+      "src/guide/figures.md": figures("script"),
+    },
+  }),
+  sphinx: site({
+    recipe: "Sphinx",
+    output: "_build",
+    files: { "index.md": home(), "guide/figures.md": figures("script") },
+  }),
+  mkdocs: site({
+    recipe: "MkDocs Material",
+    output: "site",
+    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("script") },
+  }),
+  "mkdocs-instant": site({
+    tools: "mkdocs",
+    recipe: "MkDocs Material",
+    output: "site",
+    raw: "src",
+    navigates: true,
+    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("src"), "docs/run.toml": SCENARIO },
+    amend(project, url) {
+      const settings = ["  features: [navigation.instant]", `site_url: ${url}/`, "markdown_extensions: [pymdownx.superfences]"];
+      append(project, "mkdocs.yml", settings.join("\n"));
+    },
+  }),
+  docusaurus: site({
+    recipe: "Docusaurus",
+    output: "build",
+    raw: "src",
+    navigates: true,
+    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("src"), "static/run.toml": SCENARIO },
+  }),
+  vitepress: site({
+    recipe: "VitePress",
+    output: ".vitepress/dist",
+    raw: "src",
+    navigates: true,
+    files: { "index.md": home(), "guide/figures.md": figures("src"), "public/run.toml": SCENARIO },
+  }),
+  starlight: site({
+    recipe: "Starlight",
+    output: "dist",
+    files: {
+      "src/content.config.ts": STARLIGHT_CONTENT,
+      "src/content/docs/index.md": withFrontMatter(home("/guide/figures/")),
+      "src/content/docs/guide/figures.md": withFrontMatter(figures("script")),
+      "public/favicon.svg": '<svg xmlns="http://www.w3.org/2000/svg"/>',
+    },
+  }),
+  antora: site({
+    recipe: "Antora",
+    output: "build/site",
+    start: "manual/example.html",
+    files: {
+      "antora.yml": "name: manual\nversion: ~",
+      "antora-playbook.yml": "content: { sources: [{ url: ., branches: HEAD }] }\nui: { bundle: { url: ./ui } }",
+      "ui/layouts/default.hbs": '<!doctype html><meta charset="utf-8"><h1>{{page.title}}</h1>{{{page.contents}}}',
+      "modules/ROOT/pages/guide/figures.adoc": ANTORA_FIGURES,
+    },
+    amend(project) {
+      append(project, "modules/ROOT/pages/example.adoc", "\nxref:guide/figures.adoc[Go on]\n");
+      return project.run("git init && git -c user.name=Test -c user.email=test@example.org commit --allow-empty -m Start");
+    },
+  }),
+  rustdoc: { check: rustdoc, version: "rustdoc --version" },
+  reveal: { check: reveal },
+};

@@ -1,0 +1,27 @@
+// What all entry points share. They differ only in where the WebAssembly module comes from.
+import instantiate, { Simulation as Bound } from "./glue.js";
+
+let starting;
+let started = false;
+
+/** Instantiates the module that `load` returns, once. After a failure the next call tries again. */
+export function start(load) {
+  starting ??= instantiate({ module_or_path: load() }).then(
+    ({ memory }) => {
+      started = true;
+      return { memory };
+    },
+    (error) => {
+      starting = undefined;
+      throw error;
+    },
+  );
+  return starting;
+}
+
+export const Simulation = new Proxy(Bound, {
+  construct(...call) {
+    if (started) return Reflect.construct(...call);
+    throw Object.assign(new Error("call `await init()` before `new Simulation()`"), { code: "not-initialized" });
+  },
+});

@@ -1,0 +1,35 @@
+//! How does a long run get its memory?
+//!
+//! In a few large steps. The allocator grows the memory page by page, and Node may run a full garbage collection each
+//! time. A large block that is allocated and freed at once stays with the allocator.
+
+use std::hint::black_box;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The size of the memory after the last reservation. Short runs stay below the first value and reserve nothing.
+static RESERVED_BYTES: AtomicUsize = AtomicUsize::new(4 << 20);
+
+/// Bounds what is reserved and never used.
+const STEP_BYTES_MAX: usize = 128 << 20;
+
+/// Reserves half the memory's size again if the last reservation is used up.
+pub fn reserve() {
+    if size_bytes() <= RESERVED_BYTES.load(Ordering::Relaxed) {
+        return;
+    }
+    let mut block = Vec::<u8>::new();
+    // If the host refuses, the run goes on with small steps.
+    let _refused = block.try_reserve_exact((size_bytes() / 2).min(STEP_BYTES_MAX));
+    drop(black_box(block));
+    RESERVED_BYTES.store(size_bytes(), Ordering::Relaxed);
+}
+
+#[cfg(target_arch = "wasm32")]
+fn size_bytes() -> usize {
+    core::arch::wasm32::memory_size(0).saturating_mul(1 << 16)
+}
+
+#[cfg(not(target_arch = "wasm32"))]
+fn size_bytes() -> usize {
+    0
+}
