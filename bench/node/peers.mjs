@@ -10,10 +10,10 @@ const position = contenders().indexOf(name);
 if (position < 0) {
   throw new Error(`nobody is called ${name}; there are ${contenders().join(", ")}`);
 }
-const race = new Loop(position, nodes, payloadBytes, compactEvery);
-race.run(warmUp, batch);
+const race = new Loop(position, nodes, payloadBytes, batch, compactEvery);
+race.run(warmUp);
 const before = process.cpuUsage();
-const count = race.run(commands, batch);
+const count = race.run(commands);
 const { user, system } = process.cpuUsage(before);
 race.finish();
 console.log(JSON.stringify({ commits_per_second: (count * 1e6) / (user + system) }));

@@ -18,14 +18,14 @@
 //!
 //! | contender | pre-vote | check-quorum | settings |
 //! | --- | --- | --- | --- |
-//! | quorumscope | on | on | rules that cannot be switched off (`AllOn`), 512 entries an append, window of 4,096, a snapshot every 8,192 entries, of which 64 stay in the log, which is its store: writes are dropped (`Effects::immediate`, as in the example) |
+//! | quorumscope | on | on | rules that cannot be switched off (`AllOn`), 512 entries an append, window of 4,096, a snapshot every 8,192 entries, of which 64 stay in the log; `executor::Cluster`, as in the example |
 //! | raft 0.7 | on | on | `batch_append`, 1 MiB an append, window of 4,096 messages, its `MemStorage`, codec `protobuf` |
 //! | raft-io 1.0 | on (always) | has none | 512 entries an append, its `MemoryLog`; it takes one command at a time and sends each at once |
+//! | omnipaxos 0.2 | has none | in its election | `batch_size` equal to the loop's batch, its `MemoryStorage`, commands in `Arc<[u8]>` |
 //! | sailing-proto 0.0 | on | on | 1 MiB an append, window of 4,096 messages, proposals of a batch flushed together, stores of ours (it has none) |
 //! | openraft 0.9 | has none | has none | 512 entries an append, store and network of ours, one tokio runtime of one thread, no ticks |
 //!
-//! Who has a log in memory that is its own store keeps one copy of each entry a node (quorumscope, raft-io); the others
-//! move entries from what is unstable to a store, because their design has two places.
+//! raft-io and omnipaxos use their log as their store. The others also write each entry to a separate store.
 //!
 //! A log is compacted every 8,192 commands, at a moment when all is quiet, or by
 //! the crate itself where it wants to (quorumscope, sailing, openraft).
@@ -35,7 +35,7 @@
 //! of the protocol.
 //!
 //! A commit index reaches the followers as each crate sees fit: with the next
-//! append (quorumscope, raft-io), or by a message of its own (raft, sailing). The
+//! append (quorumscope, raft-io), or by a message of its own (raft, omnipaxos, sailing). The
 //! sample ends with a heartbeat, so that every node applies the last command.
 //!
 //! # What openraft's figures mean
@@ -50,6 +50,7 @@
 //!
 //! Read next: `ours`, then a peer, then the program, which prints the tables.
 
+mod omni;
 mod ours;
 mod raft_io;
 mod raft_rs;
@@ -67,6 +68,8 @@ pub struct Setup {
     pub nodes: u32,
     /// Size of one command, at least 8 bytes.
     pub payload_bytes: usize,
+    /// Commands that the leader takes at once.
+    pub batch: usize,
     /// Commands between two compactions of each log; `None`: logs grow.
     pub compact_every: Option<u64>,
 }
@@ -93,17 +96,20 @@ pub struct Contender {
     pub elected: fn(&Setup) -> Box<dyn Cluster>,
     /// A sample is this many times shorter than the others', because it would take too long.
     pub shorter: usize,
+    /// The smallest cluster that it supports.
+    pub min_nodes: u32,
 }
 
 /// Everybody who takes part; ours first.
 pub const CONTENDERS: &[Contender] = &[
-    Contender { name: "quorumscope", elected: ours::elected, shorter: 1 },
-    Contender { name: "raft 0.7", elected: raft_rs::elected, shorter: 1 },
-    Contender { name: "raft-io 1.0", elected: raft_io::elected, shorter: 1 },
+    Contender { name: "quorumscope", elected: ours::elected, shorter: 1, min_nodes: 1 },
+    Contender { name: "raft 0.7", elected: raft_rs::elected, shorter: 1, min_nodes: 1 },
+    Contender { name: "raft-io 1.0", elected: raft_io::elected, shorter: 1, min_nodes: 1 },
+    Contender { name: "omnipaxos 0.2", elected: omni::elected, shorter: 1, min_nodes: 2 },
     #[cfg(feature = "sailing")]
-    Contender { name: "sailing 0.0", elected: sailing::elected, shorter: 1 },
+    Contender { name: "sailing 0.0", elected: sailing::elected, shorter: 1, min_nodes: 1 },
     #[cfg(not(target_arch = "wasm32"))]
-    Contender { name: "openraft 0.9", elected: tasks::elected, shorter: 10 },
+    Contender { name: "openraft 0.9", elected: tasks::elected, shorter: 10, min_nodes: 1 },
 ];
 
 /// The commands of a run: each holds its number in its first 8 bytes.
@@ -180,6 +186,7 @@ pub struct Race {
     commands: Commands,
     compact_every: Option<u64>,
     compacted: u64,
+    batch: usize,
 }
 
 impl Race {
@@ -192,14 +199,15 @@ impl Race {
             commands: Commands::new(setup.payload_bytes),
             compact_every: setup.compact_every,
             compacted: 0,
+            batch: setup.batch,
         }
     }
 
     /// Proposes at least `commands` commands in batches; returns how many it were.
-    pub fn run(&mut self, commands: usize, batch: usize) -> u64 {
+    pub fn run(&mut self, commands: usize) -> u64 {
         let before = self.commands.number;
-        for _ in 0..commands.div_ceil(batch) {
-            self.cluster.round(batch, &mut self.commands);
+        for _ in 0..commands.div_ceil(self.batch) {
+            self.cluster.round(self.batch, &mut self.commands);
             if self.compact_every.is_some_and(|every| self.commands.number - self.compacted >= every) {
                 self.compacted = self.commands.number;
                 self.cluster.compact();
@@ -230,10 +238,10 @@ mod tests {
     #[test]
     fn every_contender_applies_every_command_on_every_node_in_order() {
         for contender in CONTENDERS {
-            for (nodes, batch) in [(1, 7), (3, 1), (5, 64)] {
-                let setup = Setup { nodes, payload_bytes: 16, compact_every: Some(100) };
+            for (nodes, batch) in [(contender.min_nodes, 7), (3, 1), (5, 64)] {
+                let setup = Setup { nodes, payload_bytes: 16, batch, compact_every: Some(100) };
                 let mut race = Race::start(contender, &setup);
-                assert!(race.run(1_000, batch) >= 1_000);
+                assert!(race.run(1_000) >= 1_000);
                 assert_eq!(race.finish(), Ok(()), "{nodes} nodes, batches of {batch}");
             }
         }

@@ -5,8 +5,8 @@
 //!
 //! # Example
 //!
-//! A Raft cluster of one node elects itself and commits a command. `examples/three_nodes.rs` adds peers, a state machine
-//! and a client.
+//! A Raft cluster of one node elects itself and commits a command. This example is its own executor.
+//! [`executor`] has a ready-made one, and `examples/three_nodes.rs` uses it.
 //!
 //! ```
 //! use quorumscope_core::entry::Proposal;
@@ -50,7 +50,7 @@
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: what the Byzantine protocols share.
-//! 4. [`machine`]: state machines and client sessions.
+//! 4. [`machine`]: state machines and client sessions. [`executor`] runs them in memory.
 //! 5. [`protocols`]: one folder for each protocol, and the registry.
 //! 6. [`event`], [`record`], [`wire`]: the types that join all protocols for observers.
 
@@ -64,6 +64,7 @@ pub mod digest;
 pub mod edge;
 pub mod entry;
 pub mod event;
+pub mod executor;
 pub mod few;
 pub mod log;
 pub mod machine;

@@ -44,8 +44,8 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// A deterministic protocol: the same inputs at the same times give the same effects.
 ///
 /// An *executor* runs the protocol: it starts a node by [`recover`](Self::recover), calls [`step`](Self::step) with
-/// each input, one after the other, and carries out the effects in their order. A step may have none. The file
-/// `core/examples/three_nodes.rs` has the smallest executor.
+/// each input, one after the other, and carries out the effects in their order. A step may have none.
+/// [`Executor`](crate::executor::Executor) does this in memory.
 ///
 /// # A node's store
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits

@@ -18,7 +18,7 @@ use std::process::Command;
 const RATIO_MAX: f64 = 1.3;
 
 /// Who is measured in wasm; the others need an operating system, or threads.
-const IN_WASM: [&str; 4] = ["quorumscope", "raft 0.7", "raft-io 1.0", "sailing 0.0"];
+const IN_WASM: [&str; 5] = ["quorumscope", "raft 0.7", "raft-io 1.0", "omnipaxos 0.2", "sailing 0.0"];
 
 const NODES: &str = "3";
 const PAYLOAD_BYTES: &str = "16";
@@ -96,6 +96,9 @@ fn build_program() -> Result<PathBuf> {
         NATIVE,
         "-p",
         "quorumscope-bench",
+        "--bin",
+        "quorumscope-bench",
+        "--no-default-features",
         "--features",
         "sailing",
     ])?)?;

@@ -10,9 +10,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use quorumscope_core::entry::{Class, Proposal, Tags};
+use quorumscope_bench::Tally;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::{Effect, Effects, EffectsOf, Input, Protocol};
+use quorumscope_core::protocol::Input;
 use quorumscope_core::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, Message, Raft, RequestVoteReply,
 };
@@ -29,8 +31,7 @@ const VOTERS: u32 = 3;
 
 /// A leader, and the answers of those whom it feeds.
 struct Led {
-    raft: Raft,
-    effects: EffectsOf<Raft>,
+    node: Executor<Raft, Tally>,
     inputs: VecDeque<Input<Message>>,
     late: Vec<Input<Message>>,
     now: Now,
@@ -46,9 +47,10 @@ impl Led {
         let image = DiskImage::formatted(1, NodeId(1), Membership::of(config.voters.clone()));
         let start = Now { mono: Mono(0), wall: Wall(0) };
         let now = Now { mono: start.mono + Span::from_millis(400), ..start };
-        let raft = Raft::recover(&config, NodeId(1), &image, 7, start).expect("settings that can work");
-        let (effects, inputs) = (Effects::new(), VecDeque::from([Input::DeadlineReached]));
-        let mut led = Self { raft, effects, inputs, late: Vec::new(), now, every: 1, sent_to_observers: 0 };
+        config.validate()?;
+        let node = Executor::recover(&config, NodeId(1), image, Tally::default(), 7, start);
+        let inputs = VecDeque::from([Input::DeadlineReached]);
+        let mut led = Self { node, inputs, late: Vec::new(), now, every: 1, sent_to_observers: 0 };
         led.settle();
         if observers > 0 {
             let observe = (VOTERS + 1..=VOTERS + observers).map(NodeId).collect();
@@ -56,7 +58,7 @@ impl Led {
                 .push_back(Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
             led.settle();
         }
-        ensure!(led.raft.role() == Role::Leader, "the node leads");
+        ensure!(led.node.protocol().role() == Role::Leader, "the node leads");
         led.every = every;
         led.sent_to_observers = 0;
         Ok(led)
@@ -66,26 +68,15 @@ impl Led {
     fn settle(&mut self) -> Duration {
         let begin = Instant::now();
         while let Some(input) = self.inputs.pop_front() {
-            self.raft.step(self.now, input, &mut self.effects);
-            for effect in self.effects.drain() {
-                match effect {
-                    Effect::Send { to, message, after: _ } => {
-                        let Some(answer) = answer(message) else { continue };
-                        let input = Input::Receive { from: to, message: answer };
-                        let observes = to.0 > VOTERS;
-                        self.sent_to_observers += u64::from(observes);
-                        if observes && self.every > 1 { self.late.push(input) } else { self.inputs.push_back(input) }
-                    }
-                    Effect::Write(write) => self.inputs.push_back(Input::Written(write.ticket)),
-                    Effect::Apply { through, .. } => {
-                        self.inputs.push_back(Input::Applied { through, results: Vec::new() });
-                    }
-                    Effect::Answer { .. } | Effect::AnswerOperator(_) | Effect::Read { .. } | Effect::Note(_) => {}
-                    Effect::Snapshot { .. } | Effect::Restore { .. } => unreachable!("snapshots are off"),
-                    Effect::Project { .. } => unreachable!("there are no edges"),
-                    Effect::Broken(fact) => panic!("{fact}"),
-                }
-            }
+            let route = |output| {
+                let Output::Send(to, message) = output else { return };
+                let Some(answer) = answer(message) else { return };
+                let input = Input::Receive { from: to, message: answer };
+                let observes = to.0 > VOTERS;
+                self.sent_to_observers += u64::from(observes);
+                if observes && self.every > 1 { self.late.push(input) } else { self.inputs.push_back(input) }
+            };
+            self.node.step(self.now, input, route).expect("the leader does not stop");
         }
         begin.elapsed()
     }
@@ -96,13 +87,7 @@ impl Led {
         let before = self.sent_to_observers;
         let payload = Bytes::from_static(&[7; 16]);
         for round in 0..COMMANDS / batch {
-            let proposal = |number| Proposal {
-                client: ClientId(1),
-                number: RequestNumber(number),
-                class: Class::Critical,
-                tags: Tags::new(),
-                payload: payload.clone(),
-            };
+            let proposal = |number| Proposal::new(ClientId(0), RequestNumber(number), payload.clone());
             if round % self.every == 0 {
                 self.inputs.extend(self.late.drain(..));
             }

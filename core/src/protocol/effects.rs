@@ -143,15 +143,9 @@ impl<M, H, E> Effects<M, H, E> {
         self.list.drain(..)
     }
 
-    /// The effects in order, for an executor that takes from them what it needs and then [clears](Self::clear) the
-    /// buffer: nothing is copied that stays.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
+    /// The effects in order, for a protocol that wraps another one.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Effect<M, H, E>> {
         self.list.iter_mut()
-    }
-
-    /// Empties the buffer and keeps its capacity.
-    pub fn clear(&mut self) {
-        self.list.clear();
     }
 
     /// The effects so far.

@@ -30,7 +30,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span};
 
 pub(crate) use aim::{is_idle, misses};
-pub(crate) use copy::{Copy, Spoken};
+pub(crate) use copy::Copy;
 pub use trick::Trick;
 
 /// How many messages a liar remembers to say again.

@@ -6,6 +6,7 @@
 
 use std::hash::Hash;
 
+use quorumscope_core::executor::Output;
 use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::replica::Reply;
@@ -17,7 +18,7 @@ use super::execute::tag;
 use super::network::Packet;
 use super::subject::Subject;
 use super::world::{Node, World, concern, number};
-use crate::adversary::{Copy, Liar, Outgoing, Spoken, Trick};
+use crate::adversary::{Copy, Liar, Outgoing, Trick};
 
 impl<P: Subject> Node<P> {
     /// When it wants to be woken: either copy of a twin.
@@ -125,7 +126,7 @@ impl<P: Subject> World<P> {
         let mut claims = Vec::new();
         let copy = self.nodes.get(index).and_then(|node| node.liar.as_ref()?.copy.as_ref());
         if let Some(copy) = copy {
-            copy.protocol.claims(from, &message, &mut claims);
+            copy.protocol().claims(from, &message, &mut claims);
         }
         let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
         self.step_second(index, first, input);
@@ -136,11 +137,12 @@ impl<P: Subject> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.clock.read(self.now);
         let Some(copy) = node.liar.as_mut().and_then(|liar| liar.copy.as_mut()) else { return };
-        for spoken in copy.step(now, input) {
-            match spoken {
-                Spoken::Message(to, message) => self.say_as_liar(index, first, to, message, true),
-                Spoken::Answer(client, ..) if is_operator(client) => {}
-                Spoken::Answer(client, request, outcome) => self.answer(index, first, client, request, outcome),
+        for output in copy.step(now, input) {
+            match output {
+                Output::Send(to, message) => self.say_as_liar(index, first, to, message, true),
+                Output::Answer(client, ..) if is_operator(client) => {}
+                Output::Answer(client, request, outcome) => self.answer(index, first, client, request, outcome),
+                Output::Operator(_) | Output::Note(_) => {}
             }
         }
         if let Some(node) = self.nodes.get_mut(index) {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::crypto::Identity;
 use quorumscope_core::entry::{Class, Entry, Proposal, Tags};
+use quorumscope_core::executor::Output;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::replica::Bundle;
@@ -17,7 +18,7 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
 
 use super::Schedule;
-use crate::adversary::{Copy, Spoken};
+use crate::adversary::Copy;
 use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, Subject};
 
@@ -103,13 +104,13 @@ impl<P: Subject> World<P> {
         let nodes = self.copies.len() - 1;
         let now = clock(self.now, at, nodes);
         let Some((_, copy)) = self.copies.get_mut(at) else { return };
-        let spoken = copy.step(now, input);
-        let (_, view) = copy.protocol.role_and_term();
+        let outputs = copy.step(now, input);
+        let (_, view) = copy.protocol().role_and_term();
         let deadline = copy.deadline();
         let sides = view.0.checked_sub(self.first_view.0).and_then(|place| usize::try_from(place).ok());
         let sides = sides.and_then(|place| self.parting.sides.get(place)).copied().unwrap_or_default();
-        for said in spoken {
-            let Spoken::Message(to, message) = said else { continue };
+        for said in outputs {
+            let Output::Send(to, message) = said else { continue };
             for (place, (node, _)) in self.copies.iter().enumerate() {
                 if *node == to && place != at && sides >> place & 1 == sides >> at & 1 {
                     self.count += 1;
@@ -132,7 +133,7 @@ impl<P: Subject> World<P> {
     /// Copies of nodes that are there once.
     fn honest(&self) -> impl Iterator<Item = Vec<&Arc<Entry>>> {
         let honest = self.copies.iter().filter(|(node, _)| *node != self.parting.twin);
-        honest.map(|(_, copy)| copy.protocol.log().iter().collect())
+        honest.map(|(_, copy)| copy.protocol().log().iter().collect())
     }
 
     pub(super) fn has_committed(&self) -> bool {

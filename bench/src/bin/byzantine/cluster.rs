@@ -13,11 +13,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorumscope_bench::Tally;
 use quorumscope_core::crypto::{Claim, Identity, Signer, Verified, Verifier};
-use quorumscope_core::entry::{Class, Entry, EntryKind, Proposal, Tags};
-use quorumscope_core::log::Log;
+use quorumscope_core::entry::{Class, Proposal, Tags};
+use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
+use quorumscope_core::protocol::{Input, Outcome, Protocol};
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::quorum::one_honest;
@@ -25,7 +26,7 @@ use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::replica::{Bundle, Reply};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
+use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Wall};
 use quorumscope_lab::keys::Scheme;
 use serde::Serialize;
 
@@ -65,7 +66,6 @@ pub trait Subject: Protocol<Message: Serialize> {
     /// Whether clients sign what they ask, and believe f+1 equal replies; else they believe the leader's answer.
     const SIGNED: bool = true;
     fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config;
-    fn log(&self) -> &Log;
     /// The decision that a message of the normal case belongs to, where one of its own can be told.
     fn decision(message: &Self::Message) -> Option<u64>;
 }
@@ -94,10 +94,6 @@ impl Subject for Epochs<pbft::Pbft<AllOn>> {
         pbft::Config::new(pbft_settings(setup), AllOn, signers).expect("settings that can work")
     }
 
-    fn log(&self) -> &Log {
-        self.instance().log()
-    }
-
     fn decision(message: &pbft::Message) -> Option<u64> {
         match message {
             pbft::Message::PrePrepare(said) => Some(said.sequence.0),
@@ -121,10 +117,6 @@ impl Subject for Epochs<hotstuff::HotStuff<AllOn>> {
         config
     }
 
-    fn log(&self) -> &Log {
-        self.instance().log()
-    }
-
     fn decision(message: &hotstuff::Message) -> Option<u64> {
         match message {
             hotstuff::Message::Proposal(proposal) => Some(proposal.block.view().0),
@@ -143,10 +135,6 @@ impl Subject for Epochs<hybrid::Hybrid<AllOn>> {
     fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config {
         let settings = hybrid::Settings { bft: pbft_settings(setup), threat: Default::default() };
         hybrid::Config::new(settings, AllOn, signers).expect("settings that can work")
-    }
-
-    fn log(&self) -> &Log {
-        self.instance().log()
     }
 
     /// What commits a batch travels with the next one.
@@ -168,22 +156,14 @@ impl Subject for Raft<AllOn> {
         raft::Config { max_entries_per_append: 512, snapshots, ..raft::Config::new(voters(setup), AllOn) }
     }
 
-    fn log(&self) -> &Log {
-        self.log()
-    }
-
     fn decision(_: &raft::Message) -> Option<u64> {
         None
     }
 }
 
 struct Node<P: Subject> {
-    replica: P,
-    effects: EffectsOf<P>,
+    replica: Executor<P, Tally>,
     verified: Verified,
-    /// What it has applied: a count and a hash in order.
-    count: u64,
-    digest: u64,
 }
 
 /// What clients wait for.
@@ -220,13 +200,8 @@ impl<P: Subject> Cluster<P> {
             let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;
             let remembered = if P::MEETS_AGAIN && setup.scheme == Scheme::Real { needed.max(REMEMBERED) } else { 0 };
-            Node {
-                replica: P::recover(&config, node, &image, 7, now),
-                effects: Effects::immediate(),
-                verified: Verified::new(remembered),
-                count: 0,
-                digest: 0,
-            }
+            let replica = Executor::recover(&config, node, image, Tally::default(), 7, now);
+            Node { replica, verified: Verified::new(remembered) }
         };
         let nodes = voters(&setup).into_iter().map(start).collect();
         let clients = (1..=clients).map(|client| keys.of(Identity::Client(ClientId(client)))).collect();
@@ -273,11 +248,10 @@ impl<P: Subject> Cluster<P> {
 
     /// All replicas that have applied as much have applied the same.
     pub fn check(&self) {
-        let first = &self.nodes[0];
-        for node in &self.nodes {
-            assert!(node.count != first.count || node.digest == first.digest, "replicas differ");
-        }
-        assert!(self.nodes.iter().filter(|node| node.count >= self.done).count() >= self.needed as usize);
+        let tallies = self.nodes.iter().map(|node| node.replica.machine());
+        let first = self.nodes[0].replica.machine();
+        assert!(tallies.clone().all(|tally| tally.count() != first.count() || tally == first), "replicas differ");
+        assert!(tallies.filter(|tally| tally.count() >= self.done).count() >= self.needed as usize);
     }
 
     /// Clients ask for one batch.
@@ -310,9 +284,9 @@ impl<P: Subject> Cluster<P> {
         };
         let asked = if P::ASKS_ALL { self.nodes.len() } else { 1 };
         for at in 0..asked {
-            let Node { replica, verified, .. } = &mut self.nodes[at];
+            let Node { replica, verified } = &mut self.nodes[at];
             self.claims.clear();
-            bundles.iter().for_each(|bundle| replica.request_claims(bundle, &mut self.claims));
+            bundles.iter().for_each(|bundle| replica.protocol().request_claims(bundle, &mut self.claims));
             verified.check(&*self.keys, &self.claims).expect("clients are honest");
             self.step(at, Input::Requests(bundles.clone()));
         }
@@ -320,9 +294,9 @@ impl<P: Subject> Cluster<P> {
 
     fn deliver(&mut self, from: NodeId, to: NodeId, message: P::Message) {
         let at = to.0 as usize - 1;
-        let Node { replica, verified, .. } = &mut self.nodes[at];
+        let Node { replica, verified } = &mut self.nodes[at];
         self.claims.clear();
-        replica.claims(from, &message, &mut self.claims);
+        replica.protocol().claims(from, &message, &mut self.claims);
         if !self.claims.is_empty() {
             verified.check(&*self.keys, &self.claims).expect("replicas are honest");
         }
@@ -332,43 +306,19 @@ impl<P: Subject> Cluster<P> {
     }
 
     fn step(&mut self, at: usize, input: Input<P::Message>) {
-        let mut inputs = VecDeque::from([input]);
-        while let Some(input) = inputs.pop_front() {
-            let node = &mut self.nodes[at];
-            node.replica.step(self.now, input, &mut node.effects);
-            let effects: Vec<_> = node.effects.drain().collect();
-            for effect in effects {
-                if let Some(report) = self.carry_out(at, effect) {
-                    inputs.push_back(report);
+        let mut outputs = Vec::new();
+        self.nodes[at].replica.step(self.now, input, |output| outputs.push(output)).expect("no replica stops");
+        for output in outputs {
+            match output {
+                Output::Send(to, message) => {
+                    self.count(&message);
+                    self.queue.push_back((NodeId(at as u32 + 1), to, message));
                 }
+                Output::Answer(_, _, Outcome::Replied(reply)) => self.answered(*reply),
+                Output::Answer(_, number, Outcome::Applied { .. }) => self.applied(number),
+                Output::Answer(_, _, other) => panic!("a request failed: {other:?}"),
+                Output::Operator(_) | Output::Note(_) => {}
             }
-        }
-    }
-
-    fn carry_out(&mut self, at: usize, effect: EffectOf<P>) -> Option<Input<P::Message>> {
-        let node = &mut self.nodes[at];
-        match effect {
-            Effect::Apply { from, through } => Some(node.apply(from, through)),
-            Effect::Snapshot { index } => {
-                let data = Bytes::copy_from_slice(&[node.count.to_le_bytes(), node.digest.to_le_bytes()].concat());
-                Some(Input::SnapshotTaken { index, digest: Digest(node.digest), data })
-            }
-            Effect::Answer { outcome: Outcome::Replied(reply), .. } => {
-                self.answered(*reply);
-                None
-            }
-            Effect::Answer { number, outcome: Outcome::Applied { .. }, .. } if !P::SIGNED => {
-                self.applied(number);
-                None
-            }
-            Effect::Broken(fact) => panic!("{fact}"),
-            Effect::Send { to, message, .. } => {
-                self.count(&message);
-                self.queue.push_back((NodeId(at as u32 + 1), to, message));
-                None
-            }
-            Effect::Write(_) | Effect::Note(_) => None,
-            other => panic!("nothing else happens in the normal case: {other:?}"),
         }
     }
 
@@ -424,22 +374,5 @@ impl<P: Subject> Cluster<P> {
         }
         sent[at].0 += 1;
         sent[at].1 += bytes as u64;
-    }
-}
-
-impl<P: Subject> Node<P> {
-    fn apply(&mut self, from: LogIndex, through: LogIndex) -> Input<P::Message> {
-        let mut results = Vec::new();
-        let entries: Vec<Arc<Entry>> = self.replica.log().between(from, through).cloned().collect();
-        for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {
-            self.count += 1;
-            for byte in entry.payload.iter() {
-                self.digest = (self.digest ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-            }
-            let (index, client, number) = (entry.index, entry.client, entry.number);
-            let result = Bytes::copy_from_slice(&self.digest.to_le_bytes());
-            results.push(Applied { index, client, number, result });
-        }
-        Input::Applied { through, results }
     }
 }

@@ -12,7 +12,7 @@ mod peers;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Parser, Subcommand};
 use quorumscope_bench::{CONTENDERS, Contender, Race, Setup};
 use rustix::time::{ClockId, clock_gettime};
@@ -63,16 +63,16 @@ fn main() -> Result<()> {
         Some(Task::Native(native)) => {
             let contender = CONTENDERS.iter().find(|contender| contender.name == native.contender);
             let contender = contender.with_context(|| format!("nobody is called `{}`", native.contender))?;
-            let setup = setup(native.nodes, native.payload_bytes);
-            let speed = sample(contender, &setup, native.batch, native.warm_up, native.commands)?;
+            let setup = setup(native.nodes, native.payload_bytes, native.batch);
+            let speed = sample(contender, &setup, native.warm_up, native.commands)?;
             println!("{}", json!({ "commits_per_second": speed }));
             Ok(())
         }
     }
 }
 
-fn setup(nodes: u32, payload_bytes: usize) -> Setup {
-    Setup { nodes, payload_bytes, compact_every: Some(COMPACT_EVERY) }
+fn setup(nodes: u32, payload_bytes: usize, batch: usize) -> Setup {
+    Setup { nodes, payload_bytes, batch, compact_every: Some(COMPACT_EVERY) }
 }
 
 /// The time that this thread has computed. On the wall, a busy machine would count as a slow contender.
@@ -82,11 +82,12 @@ fn computed() -> Duration {
 }
 
 /// One sample: commits per second of computing.
-fn sample(contender: &Contender, setup: &Setup, batch: usize, warm_up: usize, commands: usize) -> Result<f64> {
+fn sample(contender: &Contender, setup: &Setup, warm_up: usize, commands: usize) -> Result<f64> {
+    ensure!(setup.nodes >= contender.min_nodes, "{} needs at least {} nodes", contender.name, contender.min_nodes);
     let mut race = Race::start(contender, setup);
-    race.run(warm_up / contender.shorter, batch);
+    race.run(warm_up / contender.shorter);
     let started = computed();
-    let count = race.run(commands / contender.shorter, batch);
+    let count = race.run(commands / contender.shorter);
     let seconds = (computed() - started).as_secs_f64();
     race.finish().map_err(|fault| anyhow!(fault))?;
     Ok(count as f64 / seconds)

@@ -45,7 +45,7 @@ impl Nodes {
                 let commands = (self.commands * 3 / *nodes as usize).max(*batch);
                 let mut samples = Vec::new();
                 for _ in 0..self.samples {
-                    samples.push(1e9 / sample(ours, &setup(*nodes, 16), *batch, 0, commands)?);
+                    samples.push(1e9 / sample(ours, &setup(*nodes, 16, *batch), 0, commands)?);
                 }
                 let cost = median(&mut samples);
                 if !self.json {

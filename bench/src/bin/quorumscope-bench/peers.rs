@@ -77,7 +77,7 @@ impl Peers {
         let mut samples = vec![Vec::new(); contenders.len()];
         for _ in 0..self.samples {
             for (contender, samples) in contenders.iter().zip(&mut samples) {
-                samples.push(sample(contender, &setup(nodes, payload_bytes), batch, 0, self.commands)?);
+                samples.push(sample(contender, &setup(nodes, payload_bytes, batch), 0, self.commands)?);
             }
         }
         let speeds = samples.iter_mut().map(|samples| median(samples)).collect();

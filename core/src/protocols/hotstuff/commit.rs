@@ -128,8 +128,8 @@ impl<R: Rules> HotStuff<R> {
     fn await_application(&mut self, after: LogIndex, at: Committed, block: &Block) {
         let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
         self.kernel.unanswered.push_back((after, execution));
-        if self.is_checkpoint(&at) || self.is_end(&at) {
-            self.snapshots.due.push_back(at);
+        if self.snapshots.is_checkpoint(at.sequence) || self.is_end(at.sequence) {
+            self.due.push_back(execution);
         }
     }
 
@@ -177,12 +177,12 @@ impl<R: Rules> HotStuff<R> {
             return; // The log speaks of the snapshot's state, which is not there yet.
         }
         let through = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        while let Some(at) = self.snapshots.due.front().copied().filter(|at| at.index <= through) {
-            self.kernel.apply_through(at.index, out);
-            if self.is_end(&at) && self.snapshots.is_busy() {
+        while let Some(at) = self.due.front().copied().filter(|at| at.last <= through) {
+            self.kernel.apply_through(at.last, out);
+            if self.is_end(at.sequence) && !self.snapshots.is_idle() {
                 return; // This one has to be made, whatever is being made still.
             }
-            self.snapshots.due.pop_front();
+            self.due.pop_front();
             self.snapshot_at(at, out);
         }
         self.kernel.apply_through(through, out);

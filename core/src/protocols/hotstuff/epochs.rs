@@ -46,7 +46,7 @@ impl<R: Rules> Instance for HotStuff<R> {
             None => (
                 before.kernel.log.iter().cloned().collect(),
                 before.kernel.log.base(),
-                before.snapshots.latest.as_ref(),
+                before.snapshots.newest().map(|(_, snapshot)| snapshot),
             ),
         };
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
@@ -71,7 +71,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
-        self.snapshots.last_state()
+        self.snapshots.end.as_ref().map(|end| (end.checkpoint, Arc::clone(&end.snapshot)))
     }
 
     fn waiting(&self) -> Vec<Arc<Bundle>> {
@@ -83,8 +83,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
-        let stable = self.snapshots.stable.as_ref()?;
-        Some((stable.checkpoint.snapshot, self.snapshots.latest.as_ref()?))
+        self.snapshots.newest()
     }
 
     fn as_fetch(message: &Message) -> Option<&FetchChunk> {

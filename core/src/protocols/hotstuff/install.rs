@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use super::message::Message;
 use super::{BlockTree, Committed, Effects, Event, HotStuff, IgnoreReason, Root};
+use crate::crypto::Hash256;
 use crate::log::Log;
+use crate::replica::kernel::{Checkpointed, Snapshots};
 use crate::replica::transfer::Arrival;
 use crate::replica::{Chunk, FetchChunk, StableCheckpoint, Transfer};
 use crate::rules::Rules;
@@ -79,7 +81,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Answers with a part of the stable snapshot, or with the proof of a newer one.
     pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        let (Some(stable), Some(snapshot)) = (&self.snapshots.stable, &self.snapshots.latest) else { return };
+        let (Some(stable), Some((_, snapshot))) = (&self.stable, self.snapshots.newest()) else { return };
         let bytes = self.config.settings.chunk_bytes;
         match fetch.answer(stable.checkpoint.snapshot, &snapshot.data, bytes) {
             Some(chunk) => out.send(from, Message::Chunk(chunk), None),
@@ -129,9 +131,15 @@ impl<R: Rules> HotStuff<R> {
             self.kernel.pool.clear();
         }
         self.kernel.unanswered.clear();
-        let ticket = self.kernel.persist.snapshot(Arc::clone(&snapshot), base);
+        self.due.clear();
+        // Only the votes for later checkpoints still count.
+        let fresh = Snapshots::new(self.config.settings.checkpoint_interval, None);
+        self.snapshots.votes = std::mem::replace(&mut self.snapshots, fresh).votes;
+        self.snapshots.stabilize(sequence);
+        let state = Checkpointed { checkpoint: proof.checkpoint, chain: Hash256::ZERO, snapshot };
+        let ticket = self.snapshots.store(&mut self.kernel, state);
         self.kernel.persist.stable(proof);
-        self.snapshots.installed(Arc::clone(proof), snapshot);
+        (self.stable, self.proven) = (Some(Arc::clone(proof)), Some(Arc::clone(proof)));
         self.sync.installing = Some((ticket, index));
         self.progress_made();
         out.note(|| Event::StateInstalled { index }.into());

@@ -26,7 +26,7 @@ use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
 use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
-use crate::types::{Mono, NodeId, Now, Span, Term};
+use crate::types::{Mono, NodeId, Now, Sequence, Span, Term};
 
 /// How an instance ends.
 #[derive(Clone, Debug)]
@@ -90,8 +90,8 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Whether this is the last block.
-    pub(super) fn is_end(&self, at: &Committed) -> bool {
-        self.end.as_ref().is_some_and(|end| end.at == *at)
+    pub(super) fn is_end(&self, sequence: Sequence) -> bool {
+        self.end.as_ref().is_some_and(|end| end.at.sequence == sequence)
     }
 
     /// Whether nothing more is executed.

@@ -66,7 +66,6 @@ pub use safety::Promises;
 pub use status::{BlockStatus, Replica};
 
 use block_tree::{BlockTree, Root};
-use checkpoints::Snapshots;
 use instance::End;
 use litemap::LiteMap;
 use pacemaker::Pacemaker;
@@ -79,9 +78,9 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadHow};
 use crate::quorum::Byzantine;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::{Kernel, refuse_unsigned};
+use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, refuse_unsigned};
 pub use crate::replica::signed::hotstuff::{BlockId, Header};
-use crate::replica::{Bundle, Note};
+use crate::replica::{Bundle, Note, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::Base;
 use crate::storage::DiskImage;
@@ -117,6 +116,12 @@ pub struct HotStuff<R: Rules = AllOn> {
     held: bool,
     end: Option<End>,
     snapshots: Snapshots,
+    /// Committed blocks that need a snapshot once they are applied.
+    due: VecDeque<Execution>,
+    /// The proof of the stored snapshot.
+    stable: Option<Arc<StableCheckpoint>>,
+    /// The newest proof of a checkpoint.
+    proven: Option<Arc<StableCheckpoint>>,
     /// The views of the certificate and the timeout certificate that the last write spoke of.
     written: (Term, Term),
     /// Own votes and timeouts that count once they are durable.
@@ -186,11 +191,10 @@ impl<R: Rules> Protocol for HotStuff<R> {
             sync: Sync::default(),
             held,
             end: None,
-            snapshots: if held {
-                Snapshots::held(stable)
-            } else {
-                Snapshots::recovered(stable, image.snapshot.clone())
-            },
+            snapshots: Snapshots::new(config.settings.checkpoint_interval, image.snapshot.as_deref()),
+            due: VecDeque::new(),
+            stable: stable.clone().filter(|_| !held),
+            proven: stable,
             written: (Term(0), Term(0)),
             own: VecDeque::new(),
             store_lost: image.format.is_none() || (image.base.index > restored.index && !held),
@@ -200,6 +204,9 @@ impl<R: Rules> Protocol for HotStuff<R> {
         };
         // A block may name the root that a snapshot did not.
         replica.name_root();
+        if let (Some(stable), Some(snapshot)) = (&replica.stable, image.snapshot.clone()) {
+            replica.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
+        }
         replica.recover_executing();
         replica.recover_told();
         replica

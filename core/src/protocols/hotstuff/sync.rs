@@ -158,7 +158,7 @@ impl<R: Rules> HotStuff<R> {
         let blocks: Vec<_> = wanted.take(most).take_while(fits).cloned().collect();
         if !blocks.is_empty() {
             out.send(from, Message::Blocks(blocks), None);
-        } else if let Some(stable) = &self.snapshots.stable
+        } else if let Some(stable) = &self.stable
             && self.view_of(stable.checkpoint.term) > fetch.above
         {
             out.send(from, Message::Stable(Box::new((**stable).clone())), None);

@@ -287,53 +287,22 @@ impl<R: Rules> Hybrid<R> {
     /// Whether the opening instance may see a message: its replicas prepare stop statements of a quorum, at its first
     /// place, and nothing else.
     pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
-        let place = match message {
-            pbft::Message::PrePrepare(said) => said.sequence,
-            pbft::Message::Committed(committed) => committed.decided.subject.sequence,
-            pbft::Message::Body(sequence, _) => *sequence,
-            pbft::Message::Requests(_)
-            | pbft::Message::Prepare(_)
-            | pbft::Message::Commit(_)
-            | pbft::Message::Checkpoint(_)
-            | pbft::Message::ViewChange(_)
-            | pbft::Message::NewView(_)
-            | pbft::Message::StatusReport(_)
-            | pbft::Message::Stable(_)
-            | pbft::Message::FetchValues(_)
-            | pbft::Message::FetchChunk(_)
-            | pbft::Message::Chunk(_)
-            | pbft::Message::Evidence(_)
-            | pbft::Message::Later { .. }
-            | pbft::Message::Epoch(_) => Sequence(1),
-        };
+        let place = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
         !self.on(Rule::HybridOpeningHoldsStatements) || (place == Sequence(1) && self.is_of_statements(message))
     }
 
     /// Whether what a message of the opening instance orders is stop statements of a quorum, wherever it stands.
     pub(super) fn is_of_statements(&self, message: &pbft::Message) -> bool {
         let (quorum, root) = (&self.quorum, self.rounds.epoch_root());
-        let is_opening = |value: &pbft::Value| statements(value, quorum, root).is_some();
-        match message {
-            pbft::Message::PrePrepare(said) => is_opening(&said.value),
-            pbft::Message::Committed(committed) => is_opening(&committed.value),
-            pbft::Message::Body(_, value) => is_opening(value),
-            pbft::Message::Requests(relayed) => {
-                relayed.bundles.iter().all(|bundle| decode(bundle).is_some_and(|stops| is_enough(&stops, quorum, root)))
-            }
-            pbft::Message::Prepare(_)
-            | pbft::Message::Commit(_)
-            | pbft::Message::Checkpoint(_)
-            | pbft::Message::ViewChange(_)
-            | pbft::Message::NewView(_)
-            | pbft::Message::StatusReport(_)
-            | pbft::Message::Stable(_)
-            | pbft::Message::FetchValues(_)
-            | pbft::Message::FetchChunk(_)
-            | pbft::Message::Chunk(_)
-            | pbft::Message::Evidence(_) => true,
-            // No honest replica says so: the voters of an instance of the hybrid stay.
-            pbft::Message::Later { .. } | pbft::Message::Epoch(_) => false,
+        if let pbft::Message::Requests(relayed) = message {
+            return relayed
+                .bundles
+                .iter()
+                .all(|bundle| decode(bundle).is_some_and(|stops| is_enough(&stops, quorum, root)));
         }
+        // The voters of an instance never change, so no honest replica sends it a message about epochs.
+        !matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_))
+            && message.value().is_none_or(|(_, value)| statements(value, quorum, root).is_some())
     }
 
     pub(super) fn step_opening(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {

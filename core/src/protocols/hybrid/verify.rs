@@ -79,23 +79,8 @@ impl<R: Rules> Hybrid<R> {
 
 /// The requests in a message.
 fn bundles(message: &pbft::Message) -> &[Arc<Bundle>] {
-    match message {
-        pbft::Message::Requests(relayed) => &relayed.bundles,
-        pbft::Message::PrePrepare(said) => said.value.batch().bundles(),
-        pbft::Message::Committed(committed) => committed.value.batch().bundles(),
-        pbft::Message::Body(_, value) => value.batch().bundles(),
-        pbft::Message::Prepare(_)
-        | pbft::Message::Commit(_)
-        | pbft::Message::Checkpoint(_)
-        | pbft::Message::ViewChange(_)
-        | pbft::Message::NewView(_)
-        | pbft::Message::StatusReport(_)
-        | pbft::Message::Stable(_)
-        | pbft::Message::FetchValues(_)
-        | pbft::Message::FetchChunk(_)
-        | pbft::Message::Chunk(_)
-        | pbft::Message::Evidence(_)
-        | pbft::Message::Later { .. }
-        | pbft::Message::Epoch(_) => &[],
+    if let pbft::Message::Requests(relayed) = message {
+        return &relayed.bundles;
     }
+    message.value().map_or(&[], |(_, value)| value.batch().bundles())
 }

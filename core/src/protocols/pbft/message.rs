@@ -189,6 +189,29 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
 }
 
 impl Message {
+    /// The value that the message carries, with its sequence number.
+    pub(crate) fn value(&self) -> Option<(Sequence, &Value)> {
+        match self {
+            Self::PrePrepare(said) => Some((said.sequence, &said.value)),
+            Self::Committed(committed) => Some((committed.decided.subject.sequence, &committed.value)),
+            Self::Body(sequence, value) => Some((*sequence, value)),
+            Self::Requests(_)
+            | Self::Prepare(_)
+            | Self::Commit(_)
+            | Self::Checkpoint(_)
+            | Self::ViewChange(_)
+            | Self::NewView(_)
+            | Self::StatusReport(_)
+            | Self::Stable(_)
+            | Self::FetchValues(_)
+            | Self::FetchChunk(_)
+            | Self::Chunk(_)
+            | Self::Evidence(_)
+            | Self::Epoch(_)
+            | Self::Later { .. } => None,
+        }
+    }
+
     /// What has to be verified before it is handed in.
     pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<Claim>) {
         let mut said = |by: NodeId, statement: Statement, signature: Signature| {

@@ -76,7 +76,6 @@ pub use crate::entry::MAX_LOG_TIME_JUMP;
 pub use crate::log::Log;
 pub use crate::rules::{AllOn, Rule, RuleKind, Rules, Switches};
 
-use crate::entry::Proposal;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol, Timer, TimerKind};
 use crate::quorum::{Majority, QuorumSystem};
@@ -313,24 +312,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Role::Follower { leader } => leader.map(|heard| heard.leader),
             Role::PreCandidate { .. } | Role::Candidate { .. } => None,
             Role::Leader(_) => Some(self.id),
-        }
-    }
-
-    /// Takes clients' commands and leaves the list's memory to its next user: [`Input::Propose`] without a list for
-    /// each. Nothing is left in it that counts.
-    pub fn propose_in_place(&mut self, now: Now, proposals: &mut Vec<Proposal>, out: &mut Effects) {
-        if !self.store_lost {
-            self.on_propose(now, proposals, out);
-            self.follow_up(now, out);
-        }
-        proposals.clear();
-    }
-
-    /// Takes a peer's message where it lies: [`Input::Receive`] without a copy. What is left of it is of no use.
-    pub fn receive_in_place(&mut self, now: Now, from: NodeId, message: &mut Message, out: &mut Effects) {
-        if !self.store_lost {
-            self.receive(now, from, message, out);
-            self.follow_up(now, out);
         }
     }
 

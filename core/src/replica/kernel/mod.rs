@@ -3,9 +3,8 @@
 //! A protocol decides the order of batches. Its [`Kernel`] does the rest: it appends their entries to the log, has them
 //! applied once they are durable, signs a reply for each request, and keeps the replies for retries (PBFT §4.1, §4.2).
 //!
-//! PBFT and the hybrid's two rounds order batches in a window of sequence numbers. They also share [`Snapshots`]
-//! (checkpoints and state transfer) and [`Timers`]. HotStuff has a pacemaker instead, and skips a checkpoint rather than
-//! wait for a snapshot.
+//! All protocols keep their checkpoints in [`Snapshots`]. PBFT and the hybrid's two rounds also share its state transfer,
+//! and [`Timers`]. HotStuff has a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
 
 mod fetch;
 mod snapshots;

@@ -117,7 +117,7 @@ impl Snapshots {
                 match self.taking {
                     Some(other) if other.sequence != first.sequence => return,
                     Some(_) => {}
-                    None => out.snapshot(self.taking.insert(first).last),
+                    None => self.take(first, out),
                 }
             }
             self.unapplied.pop_front();
@@ -125,6 +125,11 @@ impl Snapshots {
         let checkpoint = self.unapplied.iter().find(|execution| self.wants(execution.sequence, low, end));
         let durable = kernel.persist.durable();
         kernel.apply_through(checkpoint.map_or(durable, |execution| execution.last.min(durable)), out);
+    }
+
+    /// Asks the executor for a snapshot of the state after this batch.
+    pub(crate) fn take<M, H, E>(&mut self, after: Execution, out: &mut Effects<M, H, E>) {
+        out.snapshot(self.taking.insert(after).last);
     }
 
     fn wants(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
@@ -175,7 +180,7 @@ impl Snapshots {
     }
 
     /// Writes a stable snapshot and drops the log before it.
-    fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> Ticket {
+    pub(crate) fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> Ticket {
         let base = state.snapshot.meta.base();
         kernel.log.compact(base);
         let ticket = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);

@@ -160,7 +160,7 @@ fn whatever_arrives_nothing_panics_and_little_is_kept() {
             let kept = [replica.votes.len(), replica.pacemaker.len()];
             assert!(kept.into_iter().all(|kept| kept <= 4), "one of each voter: {kept:?}");
             assert!(replica.sync.len() <= 24 + 64, "a chain that is fetched: {}", replica.sync.len());
-            assert!(replica.own.len() <= 16 && replica.snapshots.words() <= 4 * 4);
+            assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
         whole += u32::from(world.node(1).broken.is_none());
     }

@@ -143,7 +143,7 @@ fn no_sequence_of_messages_panics_or_leaves_a_gap() {
             match rng.below(12) {
                 0 if rng.below(4) == 0 => cluster.step(n(1), Input::TakeSnapshot),
                 0 if rng.below(4) == 0 => cluster.step(n(1), Input::Reconfigure(Box::new(change(&mut rng)))),
-                0 if cluster.node(1).raft.next_deadline().is_some() => cluster.time_out(1),
+                0 if cluster.node(1).protocol.next_deadline().is_some() => cluster.time_out(1),
                 0 => {}
                 1 => drop(cluster.propose(1)),
                 2 => {
@@ -164,7 +164,7 @@ fn no_sequence_of_messages_panics_or_leaves_a_gap() {
                 break;
             }
         }
-        let log = cluster.node(1).raft.log();
+        let log = cluster.node(1).protocol.log();
         let indexes = log.iter().zip(log.base().index.0 + 1..);
         assert!(indexes.into_iter().all(|(entry, index)| entry.index.0 == index), "seed {seed}");
     }

@@ -6,31 +6,25 @@ use bytes::Bytes;
 
 use crate::edge::Edge;
 use crate::entry::{Class, Proposal, Tags};
+use crate::executor::Output;
+use crate::executor::testing::{Journal, Manual, Task};
 use crate::machine::session::Payload;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Applied, Effect, Effects, Input, OperatorAnswer, Outcome, Protocol, ReadHow, ReadRequest, Role};
+use crate::protocol::{Effect, Input, OperatorAnswer, Outcome, Protocol, ReadHow, ReadRequest, Role};
 use crate::protocols::raft::{Config, Event, HardState, Message, Raft, Rule, Switches};
-use crate::storage::{DiskImage, Write};
-use crate::types::{
-    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall,
-};
+use crate::storage::DiskImage;
+use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
 
-pub(super) struct Node {
-    pub(super) raft: Raft<Switches>,
-    pub(super) image: DiskImage<HardState>,
-    writes: VecDeque<Write<HardState>>,
-    durable: u64,
-    waiting: Vec<Envelope>,
-    pub(super) applied: Vec<(LogIndex, Term)>,
-    /// Indexes of the snapshots that the state was restored from.
-    pub(super) restored: Vec<LogIndex>,
+pub(super) type Node = Manual<Raft<Switches>, Journal, Outputs>;
+
+#[derive(Default)]
+pub(super) struct Outputs {
     pub(super) answers: Vec<(RequestNumber, Outcome)>,
     /// What an operator was told.
     pub(super) operator: Vec<OperatorAnswer>,
     pub(super) events: Vec<Event>,
     /// Reads that were answered from the state machine.
     pub(super) reads: Vec<(RequestNumber, LogIndex, ReadHow)>,
-    pub(super) broken: Option<&'static str>,
 }
 
 #[derive(Clone, Debug)]
@@ -38,7 +32,6 @@ pub(super) struct Envelope {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) message: Message,
-    after: Option<Ticket>,
 }
 
 /// The cluster. Disks sync at once unless a node is listed in `slow_disks`.
@@ -50,7 +43,7 @@ pub(super) struct Cluster {
     pub(super) snapshot_bytes: usize,
     /// While true, nobody finishes a snapshot.
     pub(super) snapshots_wait: bool,
-    unfinished: Option<(NodeId, LogIndex)>,
+    unfinished: Option<(NodeId, Input<Message>)>,
     config: Config<Switches>,
     now: Now,
     number: u64,
@@ -117,30 +110,17 @@ impl Cluster {
         cluster
     }
 
-    fn start(&mut self, node: NodeId, mut image: DiskImage<HardState>) {
-        image.incarnation = Incarnation(image.incarnation.0 + 1);
-        let seed = u64::from(image.incarnation.0);
-        let raft = Raft::recover(&self.config, node, &image, seed, self.now).expect("settings that can work");
-        let fresh = Node {
-            raft,
-            image,
-            writes: VecDeque::new(),
-            durable: 0,
-            waiting: Vec::new(),
-            applied: Vec::new(),
-            restored: Vec::new(),
-            answers: Vec::new(),
-            operator: Vec::new(),
-            events: Vec::new(),
-            reads: Vec::new(),
-            broken: None,
-        };
+    fn start(&mut self, node: NodeId, image: DiskImage<HardState>) {
+        self.config.validate().expect("the settings are valid");
+        let seed = u64::from(image.incarnation.0 + 1);
+        let mut fresh = Node::start(&self.config, node, image, Journal::default(), seed, self.now);
+        fresh.machine.restored.clear();
         self.nodes.insert(node, fresh);
     }
 
     /// Crashes a node, with all that is not synced, and starts it again at once.
     pub(super) fn restart(&mut self, node: NodeId) {
-        let image = self.nodes.remove(&node).expect("a member").image;
+        let image = self.nodes.remove(&node).expect("a member").image.clone();
         self.start(node, image);
     }
 
@@ -163,20 +143,20 @@ impl Cluster {
     }
 
     pub(super) fn role(&self, node: u32) -> Role {
-        self.node(node).raft.role()
+        self.node(node).protocol.role()
     }
 
     pub(super) fn term(&self, node: u32) -> u64 {
-        self.node(node).raft.current_term().0
+        self.node(node).protocol.current_term().0
     }
 
     pub(super) fn commit(&self, node: u32) -> u64 {
-        self.node(node).raft.commit_index().0
+        self.node(node).protocol.commit_index().0
     }
 
     /// The terms of a node's log.
     pub(super) fn terms(&self, node: u32) -> Vec<u64> {
-        self.node(node).raft.log().iter().map(|entry| entry.term.0).collect()
+        self.node(node).protocol.log().iter().map(|entry| entry.term.0).collect()
     }
 
     pub(super) fn advance(&mut self, span: Span) {
@@ -185,91 +165,46 @@ impl Cluster {
     }
 
     pub(super) fn step(&mut self, node: NodeId, input: Input<Message>) {
-        let now = self.now;
         let member = self.nodes.get_mut(&node).expect("a member");
-        if member.broken.is_some() {
-            return;
-        }
-        let mut out = Effects::listening();
-        member.raft.step(now, input, &mut out);
-        let mut applied = None;
-        let (mut restored, mut taken, mut projected) = (None, None, None);
-        for effect in out.drain() {
-            match effect {
-                Effect::Send { to, message, after } => {
-                    let envelope = Envelope { from: node, to, message, after };
-                    let member = self.nodes.get_mut(&node).expect("a member");
-                    member.waiting.push(envelope);
+        member.machine.snapshot_bytes = Some(self.snapshot_bytes);
+        let (mut outputs, mut reports) = (Vec::new(), Vec::new());
+        for effect in member.step(self.now, input).drain() {
+            if let Effect::Read { request, index, how } = &effect {
+                member.test.reads.push((request.number, *index, *how));
+            }
+            match member.execute(effect) {
+                Some(Task::Emit(output)) => outputs.push(output),
+                Some(Task::Report(report @ Input::SnapshotTaken { .. })) if self.snapshots_wait => {
+                    self.unfinished = Some((node, report));
                 }
-                Effect::Write(write) => self.nodes.get_mut(&node).expect("a member").writes.push_back(write),
-                Effect::Apply { from, through } => applied = Some((from, through)),
-                Effect::Snapshot { index } => taken = Some(index),
-                Effect::Project { index, .. } => projected = Some(index),
-                Effect::Restore { index } => restored = Some(index),
-                Effect::Answer { number, outcome, .. } => {
-                    self.nodes.get_mut(&node).expect("a member").answers.push((number, outcome));
-                }
-                Effect::AnswerOperator(answer) => self.nodes.get_mut(&node).expect("a member").operator.push(answer),
-                Effect::Broken(fact) => self.nodes.get_mut(&node).expect("a member").broken = Some(fact),
-                Effect::Read { request, index, how } => {
-                    self.nodes.get_mut(&node).expect("a member").reads.push((request.number, index, how));
-                }
-                Effect::Note(event) => self.nodes.get_mut(&node).expect("a member").events.push(event),
+                Some(Task::Report(report)) => reports.push(report),
+                Some(Task::Sync(_)) | None => {}
             }
         }
-        self.release(node);
-        if let Some(index) = restored {
-            self.nodes.get_mut(&node).expect("a member").restored.push(index);
-            self.step(node, Input::Applied { through: index, results: Vec::new() });
-        }
-        if let Some(index) = taken {
-            self.unfinished = Some((node, index));
-            if !self.snapshots_wait {
-                self.finish_snapshot();
-            }
-        }
-        if let Some(index) = projected {
-            let data = Bytes::from(vec![index.0 as u8; self.snapshot_bytes]);
-            self.step(node, Input::Projected { index, digest: Digest(index.0), data });
-        }
-        if let Some((from, through)) = applied {
-            self.apply(node, from, through);
-        }
+        self.emit(node, outputs);
+        reports.into_iter().for_each(|report| self.step(node, report));
         if !self.slow_disks.contains(&node) {
             self.sync(node);
         }
     }
 
-    /// Ends the snapshot that is being made. The state of these tests is the index that was applied last.
+    /// Reports the snapshot that waits.
     pub(super) fn finish_snapshot(&mut self) {
-        let Some((node, index)) = self.unfinished.take() else { return };
-        let data = Bytes::from(vec![index.0 as u8; self.snapshot_bytes]);
-        self.step(node, Input::SnapshotTaken { index, digest: Digest(index.0), data });
+        let Some((node, report)) = self.unfinished.take() else { return };
+        self.step(node, report);
     }
 
-    fn apply(&mut self, node: NodeId, from: LogIndex, through: LogIndex) {
-        let member = self.nodes.get_mut(&node).expect("a member");
-        let mut results = Vec::new();
-        for entry in member.image.entries(from, through) {
-            member.applied.push((entry.index, entry.term));
-            if entry.client != ClientId(0) {
-                let (index, client, number) = (entry.index, entry.client, entry.number);
-                results.push(Applied { index, client, number, result: Bytes::new() });
+    fn emit(&mut self, from: NodeId, outputs: Vec<Output<Raft<Switches>>>) {
+        let seen = &mut self.nodes.get_mut(&from).expect("a member").test;
+        for output in outputs {
+            match output {
+                Output::Send(to, message) => self.network.push_back(Envelope { from, to, message }),
+                Output::Answer(_, _, Outcome::Read { .. }) => {}
+                Output::Answer(_, number, outcome) => seen.answers.push((number, outcome)),
+                Output::Operator(answer) => seen.operator.push(answer),
+                Output::Note(event) => seen.events.push(event),
             }
         }
-        self.step(node, Input::Applied { through, results });
-    }
-
-    /// Lets messages go whose write is durable.
-    fn release(&mut self, node: NodeId) {
-        let member = self.nodes.get_mut(&node).expect("a member");
-        let durable = member.durable;
-        let (ready, waiting) = std::mem::take(&mut member.waiting)
-            .into_iter()
-            .partition(|envelope| envelope.after.is_none_or(|ticket| ticket.sequence <= durable));
-        member.waiting = waiting;
-        let ready: Vec<_> = ready;
-        self.network.extend(ready);
     }
 
     /// Makes all writes of a node durable.
@@ -279,25 +214,22 @@ impl Cluster {
 
     /// Makes the oldest pending write of a node durable.
     pub(super) fn sync_one(&mut self, node: NodeId) -> bool {
-        let member = self.nodes.get_mut(&node).expect("a member");
-        let Some(write) = member.writes.pop_front() else { return false };
-        member.image.apply(&write).expect("a write continues the log");
-        member.durable = write.ticket.sequence;
-        self.release(node);
-        self.step(node, Input::Written(write.ticket));
+        let Some((ticket, released)) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
+        self.emit(node, released);
+        self.step(node, Input::Written(ticket));
         true
     }
 
     /// Fires a node's timer.
     pub(super) fn time_out(&mut self, node: u32) {
-        let deadline = self.node(node).raft.next_deadline().expect("a timer runs");
+        let deadline = self.node(node).protocol.next_deadline().expect("a timer runs");
         self.now.mono = self.now.mono.max(deadline);
         self.step(n(node), Input::DeadlineReached);
     }
 
     /// Lets its timer run out by hand: its clock skips the time that is left.
     pub(super) fn fire(&mut self, node: u32) {
-        let raft = &mut self.nodes.get_mut(&n(node)).expect("a member").raft;
+        let raft = &mut self.nodes.get_mut(&n(node)).expect("a member").protocol;
         let deadline = raft.next_deadline().expect("a timer runs");
         raft.clock_skipped(deadline - self.now.mono);
         self.time_out(node);
@@ -405,12 +337,12 @@ impl Cluster {
 
     /// The observers that act at a node.
     pub(super) fn observers(&self, node: u32) -> Vec<u32> {
-        self.node(node).raft.membership().observers.iter().map(|node| node.0).collect()
+        self.node(node).protocol.membership().observers.iter().map(|node| node.0).collect()
     }
 
     /// The voters, the outgoing voters and the learners that act at a node.
     pub(super) fn members(&self, node: u32) -> [Vec<u32>; 3] {
-        let Membership { voters, outgoing, learners, .. } = self.node(node).raft.membership();
+        let Membership { voters, outgoing, learners, .. } = self.node(node).protocol.membership();
         [voters, outgoing, learners].map(|list| list.iter().map(|node| node.0).collect())
     }
 
@@ -426,7 +358,7 @@ impl Cluster {
 
     /// The node's log: the last compacted index, and the last one.
     pub(super) fn extent(&self, node: u32) -> (u64, u64) {
-        let log = self.node(node).raft.log();
+        let log = self.node(node).protocol.log();
         (log.base().index.0, log.last_index().0)
     }
 
@@ -456,11 +388,11 @@ impl Cluster {
 
     /// Up to which index the state machine had to be for this read; `None` while it is not answered.
     pub(super) fn read_at(&self, node: u32, number: RequestNumber) -> Option<u64> {
-        self.node(node).reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
+        self.node(node).test.reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
     }
 
     /// Whether a node noted an event.
     pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
-        self.node(node).events.iter().any(wanted)
+        self.node(node).test.events.iter().any(wanted)
     }
 }

@@ -113,7 +113,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!(cluster.role(2), Role::Follower);
-    assert_eq!(cluster.node(2).raft.leader(), Some(n(1)));
+    assert_eq!(cluster.node(2).protocol.leader(), Some(n(1)));
 }
 
 /// §5.2: election timeouts are random, so that split votes are rare.
@@ -121,7 +121,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
 fn election_timeouts_differ_and_stay_in_their_range() {
     let drawn = |cluster: &Cluster| {
         let deadlines: std::collections::BTreeSet<_> =
-            (1..=7).filter_map(|node| cluster.node(node).raft.next_deadline()).collect();
+            (1..=7).filter_map(|node| cluster.node(node).protocol.next_deadline()).collect();
         assert!(deadlines.iter().all(|deadline| (150_000..=300_000).contains(&deadline.0)));
         deadlines.len()
     };

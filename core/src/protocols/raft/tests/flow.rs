@@ -25,7 +25,7 @@ fn lengths(append: &AppendEntries) -> Vec<usize> {
 }
 
 fn refused(cluster: &Cluster, node: u32) -> Vec<u64> {
-    let answers = cluster.node(node).answers.iter();
+    let answers = cluster.node(node).test.answers.iter();
     answers.filter(|(_, outcome)| *outcome == Outcome::Overloaded).map(|(number, _)| number.0).collect()
 }
 
@@ -76,7 +76,7 @@ fn a_full_window_is_told_once() {
     cluster.elect(1);
     let told = |cluster: &Cluster| {
         let full = |event: &&Event| matches!(event, Event::WindowFull { follower, .. } if *follower == n(2));
-        let notes: Vec<Event> = cluster.node(1).events.iter().filter(full).cloned().collect();
+        let notes: Vec<Event> = cluster.node(1).test.events.iter().filter(full).cloned().collect();
         assert!(notes.iter().all(|event| *event == Event::WindowFull { follower: n(2), limit: Limit::Bytes(100) }));
         notes.len()
     };
@@ -163,7 +163,7 @@ fn a_command_larger_than_any_entry_may_be_is_refused_for_good_and_by_itself() {
         cluster.elect(1);
         cluster.propose_batch(1, &[100, 101, 7]);
         let told = [(RequestNumber(2), Outcome::TooLarge { bytes: 101, limit: 100 })];
-        assert_eq!(cluster.node(1).answers, told[..usize::from(bound == 100)]);
+        assert_eq!(cluster.node(1).test.answers, told[..usize::from(bound == 100)]);
         assert_eq!(cluster.terms(1).len(), expected, "the bound is what refuses");
     }
 }
@@ -224,7 +224,7 @@ const APPEND: (usize, usize) = (4, 70);
 
 /// Neither a window nor an append holds more than it may, or else it is one entry.
 fn holds_bounds(cluster: &Cluster) -> Result<(), TestCaseError> {
-    let leader = &cluster.node(1).raft;
+    let leader = &cluster.node(1).protocol;
     for progress in leader.status().progress {
         if !progress.probing && progress.snapshot.is_none() {
             let out = (progress.matched.0 + 1)..progress.next.0;
@@ -276,7 +276,7 @@ proptest! {
         }
         prop_assert_eq!(cluster.role(1), Role::Leader);
         let last = cluster.extent(1).1;
-        let status = cluster.node(1).raft.status();
+        let status = cluster.node(1).protocol.status();
         prop_assert!((1..=3).all(|node| cluster.extent(node).1 == last && cluster.commit(node) == last));
         prop_assert!(status.progress.iter().all(|progress| progress.matched.0 == last && !progress.probing));
         cluster.propose_batch(1, &[400]);

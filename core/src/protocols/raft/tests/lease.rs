@@ -56,7 +56,7 @@ fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
     let number = cluster.propose(1);
     cluster.network.clear();
     cluster.isolate(1);
-    assert!(cluster.node(1).answers.contains(&(number, Outcome::Unknown)));
+    assert!(cluster.node(1).test.answers.contains(&(number, Outcome::Unknown)));
 }
 
 /// §4.2.3: a request for a vote within the minimum election timeout of hearing a leader changes neither term nor
@@ -112,7 +112,7 @@ fn a_restarted_node_gives_neither_vote_nor_pre_vote_for_the_shortest_timeout() {
     let pre_vote = RequestVote { term: Term(7), last_log_index: LogIndex(9), last_log_term: Term(9), transfer: false };
     cluster.hand(3, 2, Message::PreVote(pre_vote));
     let silent = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::JustRestarted), .. });
-    assert_eq!(cluster.node(2).events.iter().filter(|event| silent(event)).count(), 2);
+    assert_eq!(cluster.node(2).test.events.iter().filter(|event| silent(event)).count(), 2);
     assert_eq!(cluster.term(2), 1);
     millis(&mut cluster, 150);
     cluster.hand(3, 2, request(7, false));
@@ -135,7 +135,8 @@ fn check_quorum_and_pre_vote_do_not_deadlock() {
     // n3 learns of term 7 from somewhere and cannot be led by n1 in term 1.
     cluster.hand(2, 3, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
     for _ in 0..40 {
-        let earliest = (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(&cluster.node(*node).raft));
+        let earliest =
+            (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(&cluster.node(*node).protocol));
         cluster.time_out(earliest.expect("three nodes"));
         cluster.deliver();
     }

@@ -126,8 +126,12 @@ fn a_follower_that_needs_what_is_gone_is_sent_the_snapshot_in_parts() {
     cluster.propose(1);
     heartbeats(&mut cluster, 2);
     assert_eq!((cluster.stored_snapshot(3), cluster.extent(3)), (5, (5, 6)));
-    assert_eq!(cluster.node(3).restored, [LogIndex(5)]);
-    assert_eq!(cluster.node(3).applied, [(LogIndex(6), Term(1))], "what the snapshot holds is not applied again");
+    assert_eq!(cluster.node(3).machine.restored, [LogIndex(5)]);
+    assert_eq!(
+        cluster.node(3).machine.applied,
+        [(LogIndex(6), Term(1))],
+        "what the snapshot holds is not applied again"
+    );
     assert_eq!(cluster.node(3).image.snapshot, cluster.node(1).image.snapshot);
     assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
 }
@@ -141,7 +145,7 @@ fn a_restarted_node_goes_on_after_its_snapshot() {
     assert_eq!((cluster.commit(3), cluster.extent(3)), (5, (5, 5)));
     cluster.propose(1);
     heartbeats(&mut cluster, 2);
-    assert_eq!(cluster.node(3).applied, [(LogIndex(6), Term(1))]);
+    assert_eq!(cluster.node(3).machine.applied, [(LogIndex(6), Term(1))]);
 }
 
 /// Trap: a restart between installing the snapshot and truncating the log.
@@ -185,7 +189,7 @@ fn a_store_without_the_snapshot_of_its_logs_beginning_stays_silent() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     cluster.nodes.get_mut(&n(1)).expect("a member").image.snapshot = None;
     cluster.restart(n(1));
-    assert_eq!(cluster.node(1).raft.status().role, Role::Learner);
+    assert_eq!(cluster.node(1).protocol.status().role, Role::Learner);
 }
 
 /// Figure 13, step 6: "If existing log entry has same index and term as snapshot's last included entry, retain log
@@ -213,7 +217,7 @@ fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
     let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2, 2]], |_| {});
     cluster.hand(1, 2, install(3, (3, 3), b"state"));
     assert_eq!((cluster.extent(2), cluster.commit(2), cluster.stored_snapshot(2)), ((3, 3), 3, 3));
-    assert_eq!(cluster.node(2).applied, [], "entries that conflict are not applied on the way");
+    assert_eq!(cluster.node(2).machine.applied, [], "entries that conflict are not applied on the way");
 }
 
 /// Thesis §5.1: a snapshot that is no newer than what is committed here describes a prefix, and is ignored.
@@ -243,7 +247,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
         cluster.hand(1, 2, install(1, (7, 1), b"state"));
         assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
         cluster.sync(n(2));
-        assert_eq!(cluster.node(2).restored.last(), Some(&LogIndex(7)));
+        assert_eq!(cluster.node(2).machine.restored.last(), Some(&LogIndex(7)));
     }
 }
 
@@ -296,7 +300,7 @@ fn a_newer_snapshot_does_not_abort_a_transfer() {
     cluster.snapshot(1);
     assert_eq!(cluster.stored_snapshot(1), 6);
     heartbeats(&mut cluster, 8);
-    assert_eq!(cluster.node(3).restored, [LogIndex(5), LogIndex(6)]);
+    assert_eq!(cluster.node(3).machine.restored, [LogIndex(5), LogIndex(6)]);
 }
 
 /// The same snapshot goes on under a new leader, which holds the same bytes.
@@ -386,8 +390,8 @@ fn any_disturbed_transfer_ends_once_the_network_is_calm() {
         assert!((1..=3).all(|node| cluster.node(node).broken.is_none()), "seed {seed}");
         let last = cluster.extent(1).1;
         assert!((1..=3).all(|node| cluster.commit(node) == last), "seed {seed}");
-        transfers += cluster.node(3).restored.len();
-        assert_eq!(cluster.node(3).raft.snapshot().is_some(), cluster.stored_snapshot(3) > 0, "seed {seed}");
+        transfers += cluster.node(3).machine.restored.len();
+        assert_eq!(cluster.node(3).protocol.snapshot().is_some(), cluster.stored_snapshot(3) > 0, "seed {seed}");
     }
     assert!(transfers > 100, "{transfers} installed snapshots");
 }
@@ -451,7 +455,7 @@ fn with_parts() -> Cluster {
 }
 
 fn dropped(cluster: &Cluster) -> Vec<(LogIndex, u64, Option<LogIndex>)> {
-    let parts = cluster.node(2).events.iter().filter_map(|event| match event {
+    let parts = cluster.node(2).test.events.iter().filter_map(|event| match event {
         Event::SnapshotPartsDropped { index, received, by, .. } => Some((*index, *received, *by)),
         _ => None,
     });

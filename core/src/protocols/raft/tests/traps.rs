@@ -47,10 +47,10 @@ fn a_long_log_of_a_low_term_still_wins() {
 #[test]
 fn granting_a_pre_vote_restarts_no_timer() {
     let mut cluster = Cluster::new(3);
-    let before = cluster.node(2).raft.next_deadline();
+    let before = cluster.node(2).protocol.next_deadline();
     cluster.hand(1, 2, pre_vote(1, 0, 0));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, refusal: None, .. })));
-    assert_eq!(cluster.node(2).raft.next_deadline(), before);
+    assert_eq!(cluster.node(2).protocol.next_deadline(), before);
 }
 
 /// Stepping down within a term must not clear the vote.
@@ -59,7 +59,7 @@ fn following_the_leader_of_the_same_term_keeps_the_vote() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::VoteKeptWithinTerm) };
         cluster.elect(1);
-        assert_eq!(cluster.node(2).raft.status().voted_for == Some(n(1)), rule_on, "the rule is what keeps it");
+        assert_eq!(cluster.node(2).protocol.status().voted_for == Some(n(1)), rule_on, "the rule is what keeps it");
     }
 }
 
@@ -97,7 +97,7 @@ fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
         // A candidate of term 2 with a worse log: n2 writes the term down, and nothing of its log changes.
         let stray = RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
         cluster.hand(3, 2, Message::RequestVote(stray));
-        let durable = |cluster: &Cluster| cluster.node(2).raft.status().durable.0;
+        let durable = |cluster: &Cluster| cluster.node(2).protocol.status().durable.0;
         assert_eq!((cluster.terms(2), cluster.term(2), durable(&cluster)), (vec![1, 1], 2, 1));
         assert!(cluster.sync_one(n(2)), "the entry");
         assert_eq!(durable(&cluster) == 1, rule_on, "the rule is what waits for the new term's write");

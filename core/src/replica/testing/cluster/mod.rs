@@ -3,15 +3,18 @@
 
 mod clients;
 mod executor;
+mod runs;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use clients::Asked;
+pub(crate) use runs::random_lies;
 
 use crate::crypto::{Hash256, Identity, Signer, Verified, Verifier};
 use crate::event::Event;
+use crate::executor::testing::Manual;
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::Membership;
@@ -19,9 +22,9 @@ use crate::protocol::{Input, Protocol};
 use crate::protocols::pbft::{Config, Settings};
 use crate::replica::testing::{CLUSTER, TestKeys, TestRing, TestSigner};
 use crate::rng::Rng;
-use crate::rules::{Rule, Rules as _, Switches};
-use crate::storage::{DiskImage, Write};
-use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
+use crate::rules::{Rule, Switches};
+use crate::storage::DiskImage;
+use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
 
 /// What is under test.
 pub(crate) trait Subject: Protocol<Event: Into<Event>> {
@@ -37,16 +40,12 @@ pub(crate) trait Subject: Protocol<Event: Into<Event>> {
 /// What changes a message on its way, or has it lost, or makes several of it.
 pub(crate) type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
-pub(crate) struct Node<S: Subject> {
-    pub(crate) replica: S,
-    pub(crate) image: DiskImage<S::Hard>,
-    pub(crate) machine: Sessions<KeyValue>,
-    pub(crate) writes: VecDeque<Write<S::Hard>>,
-    durable: u64,
-    waiting: Vec<(NodeId, S::Message, Ticket)>,
-    pub(crate) broken: Option<&'static str>,
+pub(crate) type Node<S> = Manual<S, Sessions<KeyValue>, Tracked>;
+
+#[derive(Default)]
+pub(crate) struct Tracked {
     pub(crate) events: Vec<Event>,
-    verified: Verified,
+    verified: Option<Verified>,
     reported_at: u64,
     pub(crate) is_down: bool,
     pub(crate) skew: u64,
@@ -85,8 +84,6 @@ pub(crate) struct Cluster<S: Subject> {
     pub(crate) config: S::Config,
     pub(crate) verifier: Arc<dyn Verifier>,
     pub(crate) sign: fn(Identity) -> Arc<dyn Signer>,
-    /// Whether replicas may install a forged snapshot, because the rule against it is off.
-    takes_any_snapshot: bool,
     pub(crate) clients_retry: bool,
     pub(crate) network: Network,
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
@@ -143,8 +140,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn with(settings: Settings, rules: Switches, seed: u64) -> Self {
-        let takes_any_snapshot = !rules.on(Rule::PbftSnapshotMatchesProof);
-        Self { takes_any_snapshot, ..Self::of(S::config(settings.clone(), rules), settings, seed) }
+        Self::of(S::config(settings.clone(), rules), settings, seed)
     }
 
     pub(crate) fn of(config: S::Config, settings: Settings, seed: u64) -> Self {
@@ -159,7 +155,6 @@ impl<S: Subject> Cluster<S> {
             settings,
             verifier: Arc::new(TestRing),
             sign: |identity| Arc::new(TestSigner(identity)),
-            takes_any_snapshot: false,
             clients_retry: true,
             slow_after_first_write: false,
             network: CALM,
@@ -182,37 +177,14 @@ impl<S: Subject> Cluster<S> {
         cluster
     }
 
-    pub(crate) fn start(&mut self, node: NodeId, mut image: DiskImage<S::Hard>) {
-        image.incarnation = Incarnation(image.incarnation.0 + 1);
+    pub(crate) fn start(&mut self, node: NodeId, image: DiskImage<S::Hard>) {
         let skew = self.rng.below(50_000);
-        let replica = S::recover(&self.config, node, &image, 7, self.clock(skew));
         // Clients here open a session and use it in one request, before they can know its name.
-        let mut machine = Sessions::<KeyValue>::default().taking_any_session();
-        if let Some(snapshot) = &image.snapshot {
-            machine.restore(&snapshot.data).expect("a state");
-        }
-        let (writes, waiting, events) = (VecDeque::new(), Vec::new(), Vec::new());
-        let (durable, broken, reported_at, is_down) = (0, None, 0, false);
-        let verified = Verified::new(4_096);
-        let fresh = Node {
-            replica,
-            image,
-            machine,
-            writes,
-            durable,
-            waiting,
-            broken,
-            events,
-            verified,
-            reported_at,
-            is_down,
-            skew,
-        };
-        let convicted = fresh.machine.convicted().to_vec();
+        let machine = Sessions::<KeyValue>::default().taking_any_session();
+        let mut fresh = Node::start(&self.config, node, image, machine, 7, self.clock(skew));
+        fresh.test.skew = skew;
         self.nodes.insert(node, fresh);
-        if !convicted.is_empty() {
-            self.report(node, Input::Convicted(convicted));
-        }
+        self.report_convictions(node);
         self.plan_wake(node);
     }
 
@@ -230,7 +202,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     fn plan_wake(&mut self, node: NodeId) {
-        if let Some(deadline) = self.nodes[&node].replica.next_deadline() {
+        if let Some(deadline) = self.nodes[&node].protocol.next_deadline() {
             self.after(deadline.0.saturating_sub(self.now).max(1), Happening::Wakes { node });
         }
     }
@@ -239,14 +211,8 @@ impl<S: Subject> Cluster<S> {
     pub(crate) fn crash(&mut self, node: u32) {
         let survive = self.rng.below(3);
         let member = self.nodes.get_mut(&n(node)).expect("a member");
-        for _ in 0..survive {
-            if let Some(write) = member.writes.pop_front() {
-                member.image.apply(&write).expect("a write continues the log");
-            }
-        }
-        member.writes.clear();
-        member.waiting.clear();
-        member.is_down = true;
+        member.crash(survive);
+        member.test.is_down = true;
     }
 
     /// Crashes a node: nothing that is not synced survives.
@@ -256,7 +222,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn restart(&mut self, node: u32) {
-        if !self.node(node).is_down {
+        if !self.node(node).test.is_down {
             self.crash(node);
         }
         let image = self.nodes[&n(node)].image.clone();
@@ -300,7 +266,7 @@ impl<S: Subject> Cluster<S> {
 
     /// All honest replicas that are up have the same state.
     pub(crate) fn states(&self) -> BTreeSet<Digest> {
-        let honest = self.nodes.iter().filter(|(node, member)| !member.is_down && !self.liars.contains(node));
+        let honest = self.nodes.iter().filter(|(node, member)| !member.test.is_down && !self.liars.contains(node));
         honest.map(|(_, member)| member.machine.digest()).collect()
     }
 
@@ -331,7 +297,7 @@ impl<S: Subject> Cluster<S> {
                 }
                 5 => {
                     let node = 1 + self.rng.below(nodes) as u32;
-                    if !self.node(node).is_down {
+                    if !self.node(node).test.is_down {
                         let delay = self.rng.below(1_500_000);
                         self.restart_later(node, delay);
                     }
@@ -355,7 +321,7 @@ impl<S: Subject> Cluster<S> {
         self.network = CALM;
         self.cut.clear();
         for node in self.settings.voters.clone() {
-            if self.node(node.0).is_down {
+            if self.node(node.0).test.is_down {
                 self.restart(node.0);
             }
         }

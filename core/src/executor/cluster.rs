@@ -1,0 +1,71 @@
+//! How does a program run a whole cluster in one thread?
+
+use std::collections::VecDeque;
+
+use super::{Broken, Executor, Machine, Output};
+use crate::membership::Membership;
+use crate::protocol::{Input, Protocol};
+use crate::storage::DiskImage;
+use crate::types::{NodeId, Now};
+
+/// Nodes on a perfect network, in virtual time.
+///
+/// Messages arrive at once and in order. No node lies, so the cluster verifies no signature. The laboratory simulates
+/// faults.
+#[derive(Clone)]
+pub struct Cluster<P: Protocol, M> {
+    ids: Vec<NodeId>,
+    nodes: Vec<Executor<P, M>>,
+    /// Messages with their sender and receiver.
+    network: VecDeque<(NodeId, NodeId, P::Message)>,
+    now: Now,
+}
+
+impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
+    /// Starts the `voters` of a validated configuration, each with a new store and a copy of `machine`.
+    pub fn new(config: &P::Config, voters: &[NodeId], machine: &M) -> Self {
+        let now = Now::default();
+        let start = |id: &NodeId| {
+            let mut image = DiskImage::formatted(1, *id, Membership::of(voters.to_vec()));
+            image.incarnation.0 += 1;
+            Executor::recover(config, *id, image, machine.clone(), u64::from(id.0), now)
+        };
+        Self { ids: voters.to_vec(), nodes: voters.iter().map(start).collect(), network: VecDeque::new(), now }
+    }
+
+    /// The nodes, in the order of the voters.
+    pub fn nodes(&self) -> &[Executor<P, M>] {
+        &self.nodes
+    }
+
+    /// Passes an input to a node, and delivers messages until none is left. Returns all other outputs. An input for an
+    /// unknown node is lost.
+    ///
+    /// # Errors
+    /// A node has stopped.
+    pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, Broken> {
+        let mut outputs = Vec::new();
+        loop {
+            if let Some((_, node)) = self.ids.iter().zip(&mut self.nodes).find(|(known, _)| **known == id) {
+                node.step(self.now, input, |output| match output {
+                    Output::Send(to, message) => self.network.push_back((id, to, message)),
+                    Output::Answer(..) | Output::Operator(_) | Output::Note(_) => outputs.push(output),
+                })?;
+            }
+            let Some((from, to, message)) = self.network.pop_front() else { return Ok(outputs) };
+            (id, input) = (to, Input::Receive { from, message });
+        }
+    }
+
+    /// Advances the clock to the earliest deadline, and fires it by [`Self::step`].
+    ///
+    /// # Errors
+    /// A node has stopped.
+    pub fn tick(&mut self) -> Result<Vec<Output<P>>, Broken> {
+        let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
+        let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };
+        let wait = deadline.max(self.now.mono) - self.now.mono;
+        self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
+        self.step(id, Input::DeadlineReached)
+    }
+}

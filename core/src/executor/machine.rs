@@ -1,0 +1,67 @@
+//! What does an executor need from a state machine?
+
+use bytes::Bytes;
+
+use crate::conviction::Conviction;
+use crate::entry::Entry;
+use crate::machine::session::Sessions;
+use crate::machine::{NotAState, StateMachine};
+use crate::protocol::Applied;
+use crate::snapshot::Snapshot;
+use crate::types::{Digest, Wall};
+
+/// Receives the committed log. [`Sessions`] implements this for every [`StateMachine`], and filters out repeated commands.
+pub trait Machine {
+    /// Applies the next entry, of any kind. Returns the result if a client waits for one.
+    fn apply(&mut self, entry: &Entry) -> Option<Applied>;
+
+    /// Answers a read from the current state.
+    fn read(&self, query: &[u8]) -> Bytes;
+
+    /// The digest and the bytes of the state. An edge node needs only its `ranges`.
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes);
+
+    /// Replaces the state.
+    ///
+    /// # Errors
+    /// The snapshot is not from this kind of machine.
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState>;
+
+    /// Nothing in the state expires before this log time.
+    fn next_expiry(&self) -> Option<Wall> {
+        None
+    }
+
+    /// The convictions that the log has decided.
+    fn convicted(&self) -> &[Conviction] {
+        &[]
+    }
+}
+
+impl<S: StateMachine> Machine for Sessions<S> {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        self.apply_entry(entry)
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        self.read(query).encode()
+    }
+
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        let part = ranges.map(|ranges| self.project(ranges));
+        let state = part.as_ref().unwrap_or(self);
+        (state.snapshot_digest(), state.snapshot())
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        self.restore(&snapshot.data)
+    }
+
+    fn next_expiry(&self) -> Option<Wall> {
+        self.next_expiry()
+    }
+
+    fn convicted(&self) -> &[Conviction] {
+        self.convicted()
+    }
+}

@@ -1,0 +1,218 @@
+//! How does a program run a node without writing an executor?
+//!
+//! An [`Executor`] holds one node of any protocol, its store and its state machine in memory. It carries out each effect
+//! at once, and passes messages and answers to the caller. A [`Cluster`] connects several executors in one process.
+//!
+//! Nothing here survives the process. For a real disk, implement the contract of [`Protocol`].
+
+mod cluster;
+mod machine;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+
+pub use cluster::Cluster;
+pub use machine::Machine;
+
+use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};
+use crate::storage::DiskImage;
+use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
+
+/// What a node passes to the program that runs it.
+#[derive(Clone, Debug)]
+pub enum Output<P: Protocol> {
+    /// A message for this peer. The store already holds what the message promises.
+    Send(NodeId, P::Message),
+    /// The answer to a client's request.
+    Answer(ClientId, RequestNumber, Outcome),
+    /// The answer to a reconfiguration or a leadership transfer.
+    Operator(OperatorAnswer),
+    /// An event for people. Only [`Effects::listening`] keeps events.
+    Note(P::Event),
+}
+
+/// A node has stopped because this invariant does not hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the node stopped because this does not hold: {0}")]
+pub struct Broken(pub &'static str);
+
+/// One node with a store and a state machine in memory.
+///
+/// The caller keeps promises 7, 10 and 11 of [`Protocol`]: it fires deadlines, tags proposals for edges, and verifies
+/// signatures.
+#[derive(Clone, Debug)]
+pub struct Executor<P: Protocol, M> {
+    pub(crate) protocol: P,
+    pub(crate) image: DiskImage<P::Hard>,
+    pub(crate) machine: M,
+    pub(crate) applied: LogIndex,
+    pub(crate) broken: Option<&'static str>,
+    /// `None` during a step.
+    effects: Option<Box<EffectsOf<P>>>,
+    /// Inputs that tell the protocol about finished work.
+    reports: VecDeque<Input<P::Message>>,
+    /// The last reported expiry.
+    expiry: Option<Wall>,
+    /// The number of reported convictions.
+    convictions: usize,
+}
+
+impl<P: Protocol, M: Machine> Executor<P, M> {
+    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. If the machine
+    /// rejects that snapshot, every step fails.
+    pub fn recover(config: &P::Config, id: NodeId, image: DiskImage<P::Hard>, machine: M, seed: u64, now: Now) -> Self {
+        let mut executor = Self {
+            protocol: P::recover(config, id, &image, seed, now),
+            image,
+            machine,
+            applied: LogIndex::ZERO,
+            broken: None,
+            effects: Some(Box::new(Effects::immediate())),
+            reports: VecDeque::new(),
+            expiry: None,
+            convictions: 0,
+        };
+        if executor.image.snapshot.is_some() {
+            executor.broken = executor.restore().err();
+        }
+        executor
+    }
+
+    /// Replaces the default buffer, [`Effects::immediate`]. With any other, the executor reports each write and each
+    /// application in a step of its own.
+    #[must_use]
+    pub fn with_effects(self, effects: EffectsOf<P>) -> Self {
+        Self { effects: Some(Box::new(effects)), ..self }
+    }
+
+    /// The node.
+    pub fn protocol(&self) -> &P {
+        &self.protocol
+    }
+
+    /// Its store. To restart the node, raise the incarnation of a copy and pass that to [`Self::recover`].
+    pub fn image(&self) -> &DiskImage<P::Hard> {
+        &self.image
+    }
+
+    /// Its state machine.
+    pub fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// When the node needs [`Input::DeadlineReached`]. A stopped node has no deadline.
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.protocol.next_deadline().filter(|_| self.broken.is_none())
+    }
+
+    /// Passes one input to the node and carries out all that follows. `emit` receives the outputs in order.
+    ///
+    /// # Errors
+    /// The node has stopped, in this step or an earlier one.
+    #[inline]
+    pub fn step(&mut self, now: Now, input: Input<P::Message>, mut emit: impl FnMut(Output<P>)) -> Result<(), Broken> {
+        if let Some(fact) = self.broken {
+            return Err(Broken(fact));
+        }
+        let mut effects = self.effects.take().ok_or(Broken("the previous step has returned"))?;
+        let report_all = !effects.is_immediate();
+        self.protocol.step(now, input, &mut effects);
+        loop {
+            for effect in effects.drain() {
+                self.execute(effect, report_all, &mut emit).map_err(|fact| Broken(self.broken.insert(fact)))?;
+            }
+            self.report_expiry();
+            self.report_convictions();
+            let Some(report) = self.reports.pop_front() else { break };
+            self.protocol.step(now, report, &mut effects);
+        }
+        self.effects = Some(effects);
+        Ok(())
+    }
+
+    /// Carries out one effect and queues its report. The error is the invariant that does not hold.
+    #[inline]
+    fn execute(
+        &mut self,
+        effect: EffectOf<P>,
+        report_all: bool,
+        mut emit: impl FnMut(Output<P>),
+    ) -> Result<(), &'static str> {
+        match effect {
+            Effect::Send { to, message, .. } => emit(Output::Send(to, message)),
+            Effect::Write(mut write) => {
+                self.image.take(&mut write).map_err(|_| "a write continues the log without a gap")?;
+                if report_all {
+                    self.reports.push_back(Input::Written(write.ticket));
+                }
+            }
+            Effect::Apply { from, through } => self.apply(from, through, report_all)?,
+            Effect::Snapshot { .. } => {
+                let (digest, data) = self.machine.snapshot(None);
+                self.reports.push_back(Input::SnapshotTaken { index: self.applied, digest, data });
+            }
+            Effect::Project { edge, .. } => {
+                let (digest, data) = self.machine.snapshot(Some(&edge.ranges));
+                self.reports.push_back(Input::Projected { index: self.applied, digest, data });
+            }
+            Effect::Restore { index } => {
+                self.restore()?;
+                if report_all {
+                    self.reports.push_back(Input::Applied { through: index, results: Vec::new() });
+                }
+            }
+            Effect::Read { index, .. } if index > self.applied => {
+                return Err("a read waits until its index is applied");
+            }
+            Effect::Read { request, how, .. } => {
+                let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
+                emit(Output::Answer(request.client, request.number, outcome));
+            }
+            Effect::Answer { client, number, outcome } => emit(Output::Answer(client, number, outcome)),
+            Effect::AnswerOperator(answer) => emit(Output::Operator(answer)),
+            Effect::Note(event) => emit(Output::Note(event)),
+            Effect::Broken(fact) => return Err(fact),
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn apply(&mut self, from: LogIndex, through: LogIndex, report_all: bool) -> Result<(), &'static str> {
+        let entries = self.image.entries(from, through);
+        if from != self.applied.next() || entries.is_empty() {
+            return Err("entries are applied in order, and only from the store");
+        }
+        let results: Vec<_> = entries.iter().filter_map(|entry| self.machine.apply(entry)).collect();
+        self.applied = through;
+        if report_all || !results.is_empty() {
+            self.reports.push_back(Input::Applied { through, results });
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self) -> Result<(), &'static str> {
+        let snapshot = self.image.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
+        self.machine.restore(snapshot).map_err(|_| "the state machine can read the stored snapshot")?;
+        self.applied = snapshot.meta.index;
+        Ok(())
+    }
+
+    fn report_expiry(&mut self) {
+        let expiry = self.machine.next_expiry();
+        if expiry != self.expiry {
+            self.expiry = expiry;
+            self.reports.push_back(Input::ExpiryAt(expiry));
+        }
+    }
+
+    fn report_convictions(&mut self) {
+        let convicted = self.machine.convicted();
+        if convicted.len() > self.convictions {
+            self.convictions = convicted.len();
+            self.reports.push_back(Input::Convicted(convicted.to_vec()));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Does the executor run every protocol, and does it stop a node that cannot go on?
+
+use std::sync::Arc;
+
+use super::testing::Journal;
+use super::{Broken, Cluster, Executor, Output};
+use crate::machine::kv::KeyValue;
+use crate::machine::session::Sessions;
+use crate::protocol::{Input, Outcome, Protocol};
+use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
+use crate::replica::epoch::Epochs;
+use crate::replica::testing::cluster::{Subject, settings};
+use crate::replica::testing::{CLUSTER, TestKeys, bundle, request};
+use crate::rules::{AllOn, Switches};
+use crate::types::{NodeId, Now};
+
+const VOTERS: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
+
+/// Commits nine requests past a snapshot. All replicas answer a `signed` request; only the leader answers another.
+fn runs<P: Protocol>(config: &P::Config, signed: bool) {
+    let mut cluster = Cluster::<P, _>::new(config, &VOTERS, &Journal::default());
+    cluster.tick().unwrap();
+    for number in 1..=9 {
+        let input = if signed {
+            Input::Requests(vec![bundle(1, &[number], 3)])
+        } else {
+            Input::Propose(vec![request(1, number, 3)])
+        };
+        let outputs = VOTERS.iter().flat_map(|id| cluster.step(*id, input.clone()).unwrap());
+        let answers = outputs.filter_map(|output| match output {
+            Output::Answer(_, asked, Outcome::Replied(reply)) => Some((asked.0, Some(reply.by))),
+            Output::Answer(_, asked, Outcome::Applied { .. }) => Some((asked.0, None)),
+            _ => None,
+        });
+        let expected = if signed { VOTERS.map(|id| (number, Some(id))).to_vec() } else { vec![(number, None)] };
+        assert_eq!(crate::few::distinct(answers), expected);
+    }
+    cluster.tick().unwrap();
+    cluster.step(VOTERS[0], Input::TakeSnapshot).unwrap();
+    let first = &cluster.nodes()[0];
+    assert!(cluster.nodes().iter().all(|node| node.machine() == first.machine()));
+
+    let (image, foreign, now) = (first.image().clone(), Sessions::<KeyValue>::default(), Now::default());
+    let mut node = Executor::<P, _>::recover(config, VOTERS[0], image, foreign, 1, now);
+    let stopped = Err(Broken("the state machine can read the stored snapshot"));
+    assert_eq!((node.step(now, Input::DeadlineReached, drop), node.next_deadline()), (stopped, None));
+}
+
+#[test]
+fn every_protocol_commits_and_stops_on_a_foreign_snapshot() {
+    runs::<raft::Raft>(&raft::Config::new(VOTERS.to_vec(), AllOn), false);
+    runs::<paxos::Paxos>(&paxos::Config { voters: VOTERS.to_vec(), settings: Default::default(), rules: AllOn }, false);
+    runs::<Epochs<pbft::Pbft<_>>>(&<pbft::Pbft<_> as Subject>::config(settings(4), Switches::all_on()), true);
+    runs::<Epochs<hybrid::Hybrid<_>>>(&<hybrid::Hybrid<_> as Subject>::config(settings(4), Switches::all_on()), true);
+    let mut config = hotstuff::Config::new(CLUSTER, VOTERS.to_vec(), Arc::new(TestKeys), Switches::all_on());
+    config.settings.checkpoint_interval = 4;
+    runs::<Epochs<hotstuff::HotStuff<_>>>(&config, true);
+}
