@@ -68,9 +68,13 @@ impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
                 self.writes.push_back(write);
             }
             Effect::Broken(fact) => self.broken = Some(fact),
-            Effect::Snapshot { index } | Effect::Restore { index } => {
+            Effect::Snapshot { index } => {
+                let (digest, data) = self.machine.snapshot(None);
+                task = Some(Task::Report(Input::SnapshotTaken { index, digest, data }));
+            }
+            Effect::Restore { index } => {
                 self.executor.execute(effect, true, drop).unwrap();
-                assert_eq!(self.applied, index, "the effect names the index of the state");
+                assert_eq!(self.applied, index, "the effect names the stored snapshot");
             }
             effect => self.executor.execute(effect, true, |output| task = Some(Task::Emit(output))).unwrap(),
         }

@@ -97,6 +97,9 @@ impl World {
                 }
             }
         }
+        if let Effect::Snapshot { index } = effect {
+            assert_eq!(member.applied, index, "a snapshot holds what is applied");
+        }
         let incarnation = member.image.incarnation;
         match member.execute(effect) {
             Some(Task::Emit(output)) => self.emit(node, output),

@@ -33,6 +33,14 @@ impl<S: Subject> Cluster<S> {
             self.check_applied(node, from, through);
         }
         let member = self.nodes.get_mut(&node).expect("a member");
+        if let Effect::Restore { index } = effect
+            && self.takes_any_snapshot
+            && let Some(snapshot) = member.image.snapshot.clone()
+            && member.machine.restore(&snapshot.data).is_err()
+        {
+            member.applied = index;
+            return self.report(node, Input::Applied { through: index, results: Vec::new() });
+        }
         match member.execute(effect) {
             Some(Task::Emit(output)) => self.emit(node, output),
             Some(Task::Sync(ticket)) => {
@@ -82,8 +90,12 @@ impl<S: Subject> Cluster<S> {
         }
     }
 
-    /// Honest replicas apply the same entries.
+    /// Honest replicas apply the same entries, in order.
     fn check_applied(&mut self, node: NodeId, from: LogIndex, through: LogIndex) {
+        let applied = &mut self.nodes.get_mut(&node).expect("a member").applied;
+        if std::mem::replace(applied, from.previous()).next() != from {
+            self.contradictions.push(format!("{node} applied {from} out of order"));
+        }
         if self.liars.contains(&node) {
             return;
         }

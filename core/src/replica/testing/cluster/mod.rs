@@ -22,7 +22,7 @@ use crate::protocol::{Input, Protocol};
 use crate::protocols::pbft::{Config, Settings};
 use crate::replica::testing::{CLUSTER, TestKeys, TestRing, TestSigner};
 use crate::rng::Rng;
-use crate::rules::{Rule, Switches};
+use crate::rules::{Rule, Rules as _, Switches};
 use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
 
@@ -84,6 +84,8 @@ pub(crate) struct Cluster<S: Subject> {
     pub(crate) config: S::Config,
     pub(crate) verifier: Arc<dyn Verifier>,
     pub(crate) sign: fn(Identity) -> Arc<dyn Signer>,
+    /// Whether replicas may install a forged snapshot, because the rule against it is off.
+    takes_any_snapshot: bool,
     pub(crate) clients_retry: bool,
     pub(crate) network: Network,
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
@@ -140,7 +142,8 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn with(settings: Settings, rules: Switches, seed: u64) -> Self {
-        Self::of(S::config(settings.clone(), rules), settings, seed)
+        let takes_any_snapshot = !rules.on(Rule::PbftSnapshotMatchesProof);
+        Self { takes_any_snapshot, ..Self::of(S::config(settings.clone(), rules), settings, seed) }
     }
 
     pub(crate) fn of(config: S::Config, settings: Settings, seed: u64) -> Self {
@@ -155,6 +158,7 @@ impl<S: Subject> Cluster<S> {
             settings,
             verifier: Arc::new(TestRing),
             sign: |identity| Arc::new(TestSigner(identity)),
+            takes_any_snapshot: false,
             clients_retry: true,
             slow_after_first_write: false,
             network: CALM,
