@@ -1,7 +1,7 @@
 // The snippet for each place where a figure can go. `options` maps attribute names to texts; a flag has the text "true".
 
-const LOADER = new URL("quorum-scope.js", import.meta.url);
-const SCRIPT = `<script src="${LOADER}"></script>`;
+const SCRIPT = '<script src="/quorum-scope.js"></script>';
+const COPY = "Copy the files dist/quorum-scope.* to the root of your site.";
 
 const isName = (scenario = "") => /^[\w/-]*$/.test(scenario);
 const escaped = (text) => text.replace(/[&"<]/g, (letter) => `&#${letter.charCodeAt(0)};`);
@@ -45,15 +45,15 @@ function iframe(options, height) {
 }
 
 export const PLACES = {
-  Markdown: { how: `Add ${SCRIPT} to your site's head once. Without it, readers see this block as code.`, text: markdown },
+  Markdown: { how: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`, text: markdown },
   HTML: {
-    how: "Put the script in the head and the element in the text. A page opened from disk needs quorum-scope.standalone.js.",
+    how: `${COPY} A page opened from disk needs quorum-scope.standalone.js instead.`,
     text: (options) => `${SCRIPT}\n\n${html(options)}`,
   },
   iframe: { how: "Use this on a platform that accepts HTML but no scripts.", text: iframe },
   React: { how: "Install the package quorumscope. The same import and element work in Vue and Svelte.", text: react },
   "reveal.js": {
-    how: "Put the script in the deck's head and the section among the slides. Escape gives the keys back to the deck.",
+    how: `${COPY} Put the script in the deck's head. Escape gives the keys back to the deck.`,
     text: (options) => `${SCRIPT}\n\n<section>\n${html(options)}\n</section>`,
   },
   Notion: { how: "Type /embed and paste this address. Other tools with an embed block take the same address.", text: address },

@@ -30,6 +30,8 @@ function update() {
   const { how, text } = PLACES[find("#places").elements.place.value];
   find("#how").textContent = how;
   find("#snippet").value = text(chosen, figure.offsetHeight);
+  const isLocal = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
+  find("#local").hidden = !(isLocal && find("#snippet").value.includes(location.origin));
   find("#copied").textContent = "";
 }
 
@@ -89,7 +91,6 @@ for (const [index, value] of Object.keys(PLACES).entries()) {
   const radio = Object.assign(document.createElement("input"), { type: "radio", name: "place", value, checked: !index });
   find("#places").appendChild(document.createElement("label")).append(radio, value);
 }
-find("#local").hidden = !["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
 find("#places").onchange = update;
 find("#places").onsubmit = (event) => event.preventDefault();
 find("#copy").onclick = copy;
