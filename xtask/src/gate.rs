@@ -4,7 +4,7 @@
 //! builds use one core each, so they run beside the native builds. The tests run last, with the machine to themselves.
 //! Left out: a check against the database of advisories, which a build without network cannot reach.
 
-use crate::{house, licences, package, page, place, site, size, tools};
+use crate::{element, house, licences, package, page, place, site, size, tools};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 13] = [
+const STEPS: [Step; 14] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -29,6 +29,7 @@ const STEPS: [Step; 13] = [
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
+    Step { name: "element", shows: "embedded figures work in Chromium", check: element::test },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 
@@ -44,7 +45,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     let chosen = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
     let start = Instant::now();
     let (last, builds): (Vec<_>, Vec<_>) =
-        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "site"));
+        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "element" | "site"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = place::join(|| lane(others), || lane(shipped));
