@@ -117,6 +117,9 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
 
   /** Every site marks its dark theme differently, but all of them write in a light colour then. */
   #followTheme() {
+    // Mixing converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so this names the colour.
+    const { color } = getComputedStyle(this);
+    this.#probe.firstChild.style.color = `color-mix(in srgb, ${color}, ${color})`;
     const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g) ?? [];
     const ofPage = 0.3 * red + 0.6 * green + 0.1 * blue > 0.55 ? "dark" : "light";
     this.#frame.style.colorScheme = ["light", "dark"].includes(this.theme) ? this.theme : ofPage;
