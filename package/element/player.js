@@ -122,7 +122,7 @@ export class Player {
 
   async play() {
     if (this.#opening || this.time >= this.#info.end) await this.seek(this.#info.start);
-    else this.#caption = undefined;
+    else if (this.time > this.#info.start) this.#caption = undefined;
     this.#become("playing");
   }
 

@@ -196,7 +196,7 @@ export class View {
     }
     // Packing a link at each frame would be wasted work.
     const link = () => this.#player.call("link").then((fragment) => this.#showLink(fragment), () => {});
-    open.onfocus = open.onpointerdown = link;
+    open.oncontextmenu = open.onpointerdown = link;
     open.onclick = async (event) => {
       event.preventDefault();
       await link();

@@ -39,7 +39,7 @@ async function openAddress() {
   const given = new URLSearchParams(location.hash.slice(1));
   form.reset();
   for (const field of [...form.elements].filter(({ name }) => given.has(name))) {
-    if (field.type === "checkbox") field.checked = given.get(field.name).split(" ").includes(field.value);
+    if (field.type === "checkbox") field.checked = (given.get(field.name) || "true").split(" ").includes(field.value);
     else field.value = given.get(field.name);
   }
   update();
