@@ -17,7 +17,7 @@ use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, Term, Ticket};
 pub(crate) enum Task<P: Protocol> {
     Emit(Output<P>),
     /// Call [`Manual::sync`].
-    Sync(Ticket),
+    Sync,
     /// Pass this input to the node.
     Report(Input<P::Message>),
 }
@@ -64,7 +64,7 @@ impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
                 self.waiting.push((ticket, Output::Send(to, message)));
             }
             Effect::Write(write) => {
-                task = Some(Task::Sync(write.ticket));
+                task = Some(Task::Sync);
                 self.writes.push_back(write);
             }
             Effect::Broken(fact) => self.broken = Some(fact),
@@ -81,12 +81,6 @@ impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
         task.or_else(|| self.reports.pop_front().map(Task::Report))
     }
 
-    /// The report of new convictions, if there are any.
-    pub(crate) fn convictions(&mut self) -> Option<Input<P::Message>> {
-        self.report_convictions();
-        self.reports.pop_front()
-    }
-
     /// Makes the oldest write durable. Returns its ticket and the messages that waited for it.
     pub(crate) fn sync(&mut self) -> Option<(Ticket, Vec<Output<P>>)> {
         let write = self.writes.pop_front()?;
@@ -94,13 +88,6 @@ impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
         self.durable = write.ticket.sequence;
         let released = self.waiting.extract_if(.., |(after, _)| after.sequence <= write.ticket.sequence);
         Some((write.ticket, released.map(|(_, send)| send).collect()))
-    }
-
-    /// Loses all pending writes but the first `surviving`, and all waiting messages.
-    pub(crate) fn crash(&mut self, surviving: u64) {
-        self.writes.truncate(surviving as usize);
-        while self.sync().is_some() {}
-        self.waiting.clear();
     }
 }
 

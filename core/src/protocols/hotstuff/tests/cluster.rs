@@ -3,26 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::super::{Config, Event, HardState, HotStuff, Message};
 use super::liars::Liars;
 use crate::crypto::{Hash256, Verifier};
 use crate::entry::Entry;
-use crate::executor::Machine;
-use crate::executor::testing::Manual;
-use crate::machine::NotAState;
 use crate::membership::Membership;
-use crate::protocol::{Applied, Input, Protocol as _};
+use crate::protocol::{Input, Protocol as _};
 use crate::replica::epoch::{self, Epochs};
 use crate::replica::evidence::{Conviction, decided};
 use crate::replica::testing::{CLUSTER, TestKeys, TestRing, bundle};
 use crate::replica::{Bundle, Replies, Signers};
 use crate::rng::Rng;
 use crate::rules::Switches;
-use crate::snapshot::Snapshot;
-use crate::storage::DiskImage;
-use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
+use crate::storage::{DiskImage, Write};
+use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
 
 pub(super) fn n(number: u32) -> NodeId {
     NodeId(number)
@@ -32,13 +26,20 @@ pub(super) fn ms(millis: u64) -> Span {
     Span::from_millis(millis)
 }
 
-pub(super) type Node = Manual<Epochs<HotStuff<Switches>>, State, Tracked>;
-
-#[derive(Default)]
-pub(super) struct Tracked {
+pub(super) struct Node {
+    pub(super) replica: Epochs<HotStuff<Switches>>,
+    pub(super) image: DiskImage<HardState>,
+    pub(super) writes: Vec<Write<HardState>>,
+    pub(super) durable: u64,
+    pub(super) waiting: Vec<(NodeId, Message, Ticket)>,
+    pub(super) state: State,
+    /// How many convictions the replica was told of.
+    pub(super) told: usize,
+    pub(super) applied: LogIndex,
     pub(super) wake: Option<Mono>,
     pub(super) events: Vec<Event>,
     pub(super) of_epochs: Vec<epoch::Event>,
+    pub(super) broken: Option<&'static str>,
 }
 
 pub(super) enum Happening {
@@ -173,8 +174,25 @@ impl World {
 
     /// Starts a node that is down.
     pub(super) fn start(&mut self, node: NodeId) {
-        let Some(image) = self.stores.remove(&node) else { return };
-        let fresh = Node::start(&self.config, node, image, State::default(), 1, self.clock());
+        let Some(mut image) = self.stores.remove(&node) else { return };
+        image.incarnation = Incarnation(image.incarnation.0 + 1);
+        let replica = Epochs::recover(&self.config, node, &image, 1, self.clock());
+        let state = image.snapshot.as_ref().map_or_else(State::default, |snapshot| State::decode(&snapshot.data));
+        let applied = image.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        let fresh = Node {
+            replica,
+            image,
+            writes: Vec::new(),
+            durable: 0,
+            waiting: Vec::new(),
+            state,
+            told: 0,
+            applied,
+            wake: None,
+            events: Vec::new(),
+            of_epochs: Vec::new(),
+            broken: None,
+        };
         self.nodes.insert(node, fresh);
         self.plan_wake(node);
     }
@@ -182,14 +200,17 @@ impl World {
     /// Crashes a node; nothing survives that was not synced.
     pub(super) fn crash_without_luck(&mut self, node: NodeId) {
         let crashed = self.nodes.remove(&node).expect("it runs");
-        self.stores.insert(node, crashed.image.clone());
+        self.stores.insert(node, crashed.image);
     }
 
     /// Crashes a node; a random prefix of its unsynced writes survives.
     pub(super) fn crash(&mut self, node: NodeId) {
         let Some(mut crashed) = self.nodes.remove(&node) else { return };
-        crashed.crash(self.rng.below(crashed.writes.len() as u64 + 1));
-        self.stores.insert(node, crashed.image.clone());
+        let lucky = self.rng.below(crashed.writes.len() as u64 + 1) as usize;
+        for write in crashed.writes.drain(..).take(lucky) {
+            crashed.image.apply(&write).expect("a write continues the log");
+        }
+        self.stores.insert(node, crashed.image);
     }
 
     pub(super) fn clock(&self) -> Now {
@@ -204,11 +225,11 @@ impl World {
     pub(super) fn plan_wake(&mut self, node: NodeId) {
         let now = self.now;
         let Some(member) = self.nodes.get_mut(&node) else { return };
-        let deadline = member.protocol.next_deadline();
-        if deadline == member.test.wake {
+        let deadline = member.replica.next_deadline();
+        if deadline == member.wake {
             return;
         }
-        member.test.wake = deadline;
+        member.wake = deadline;
         if let Some(at) = deadline {
             let incarnation = member.image.incarnation;
             self.plan(at - now, Happening::Wake { node, incarnation, at });
@@ -233,7 +254,7 @@ impl World {
     fn send_request(&mut self, client: u64, number: u64) {
         let Some((bundle, ..)) = self.pending.get(&(client, number)) else { return };
         let bundle = Arc::clone(bundle);
-        let newest = self.nodes.values().map(|node| &node.protocol).max_by_key(|replica| replica.epoch());
+        let newest = self.nodes.values().map(|node| &node.replica).max_by_key(|replica| replica.epoch());
         let voters = newest.map_or_else(|| self.config.voters.clone(), |replica| replica.members().voters.clone());
         for to in voters {
             if !self.rng.chance_ppm(self.weather.loss_ppm) {
@@ -269,16 +290,16 @@ impl World {
                 let due = self
                     .nodes
                     .get_mut(&node)
-                    .filter(|member| member.image.incarnation == incarnation && member.test.wake == Some(at));
+                    .filter(|member| member.image.incarnation == incarnation && member.wake == Some(at));
                 if let Some(member) = due {
-                    member.test.wake = None;
+                    member.wake = None;
                     self.step(node, Input::DeadlineReached);
                 }
             }
             Happening::Request { to, bundle } => {
                 let Some(member) = self.nodes.get(&to) else { return };
                 let mut claims = Vec::new();
-                member.protocol.request_claims(&bundle, &mut claims);
+                member.replica.request_claims(&bundle, &mut claims);
                 self.ring.verify(&claims).expect("clients are honest");
                 self.step(to, Input::Requests(vec![bundle]));
             }
@@ -301,7 +322,7 @@ impl World {
     }
 
     pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
-        self.node(node).test.events.iter().filter(|event| wanted(event)).count()
+        self.node(node).events.iter().filter(|event| wanted(event)).count()
     }
 }
 
@@ -314,41 +335,30 @@ pub(super) struct State {
     pub(super) convicted: Vec<Conviction>,
 }
 
-impl Machine for State {
-    fn read(&self, _: &[u8]) -> Bytes {
-        Bytes::from_static(b"done")
-    }
-
-    fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
+impl State {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let convicted =
             if self.convicted.is_empty() { Vec::new() } else { postcard::to_allocvec(&self.convicted).unwrap() };
-        (Digest(self.sum), [&self.sum.to_le_bytes()[..], &convicted].concat().into())
+        [&self.sum.to_le_bytes()[..], &convicted].concat()
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        let (sum, convicted) = snapshot.data.split_first_chunk().ok_or(NotAState)?;
+    pub(super) fn decode(data: &[u8]) -> Self {
+        let (sum, convicted) = data.split_first_chunk().expect("eight bytes");
         let convicted = if convicted.is_empty() { Vec::new() } else { postcard::from_bytes(convicted).unwrap() };
-        *self = Self { sum: u64::from_le_bytes(*sum), convicted };
-        Ok(())
+        Self { sum: u64::from_le_bytes(*sum), convicted }
     }
 
-    fn convicted(&self) -> &[Conviction] {
-        &self.convicted
-    }
-
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    pub(super) fn apply(&mut self, entry: &Entry) {
         self.sum = self.sum.wrapping_mul(31).wrapping_add(entry.client.0 * 1_000 + entry.number.0);
         let evidence = decided::in_payload(entry.client, &entry.payload);
         let verdict = evidence.and_then(|evidence| evidence.verified().ok());
         self.convicted.extend(verdict.filter(|new| self.convicted.iter().all(|known| known.culprit != new.culprit)));
-        let Entry { index, client, number, .. } = *entry;
-        (client != ClientId(0)).then(|| Applied { index, client, number, result: self.read(&[]) })
     }
 }
 
 impl Node {
     /// The instance of its epoch.
     pub(super) fn instance(&self) -> &HotStuff<Switches> {
-        self.protocol.instance()
+        self.replica.instance()
     }
 }

@@ -45,7 +45,7 @@ impl World {
     }
 
     fn epoch(&self, node: u32) -> u64 {
-        self.node(node).protocol.epoch()
+        self.node(node).replica.epoch()
     }
 
     /// All of these are in this epoch, vote in it, and have the same state.
@@ -53,14 +53,14 @@ impl World {
         let voters: Vec<NodeId> = nodes.iter().map(|node| n(*node)).collect();
         for node in nodes {
             let member = self.node(*node);
-            assert_eq!((self.epoch(*node), &member.protocol.members().voters), (epoch, &voters), "n{node}");
-            assert_eq!(member.machine, self.node(nodes[0]).machine, "n{node} and n{}", nodes[0]);
+            assert_eq!((self.epoch(*node), &member.replica.members().voters), (epoch, &voters), "n{node}");
+            assert_eq!(member.state, self.node(nodes[0]).state, "n{node} and n{}", nodes[0]);
         }
     }
 
     fn began_without_state(&self, node: u32) -> usize {
         let begun = |event: &&epoch::Event| matches!(event, epoch::Event::Begun { with_state: false, .. });
-        self.node(node).test.of_epochs.iter().filter(begun).count()
+        self.node(node).of_epochs.iter().filter(begun).count()
     }
 
     /// The last entry of each epoch.
@@ -163,7 +163,7 @@ fn of_racing_changes_one_happens() {
         world.change(2, &change(0, &[6], &[2]));
         world.run(ms(500));
         assert_eq!(world.epoch(3), 1, "seed {seed}");
-        let voters = world.node(3).protocol.members().voters.clone();
+        let voters = world.node(3).replica.members().voters.clone();
         let (first, second) = (vec![n(2), n(3), n(4), n(5)], vec![n(1), n(3), n(4), n(6)]);
         assert!(voters == first || voters == second, "seed {seed}: {voters:?}");
         world.ask_often(1, 21..=25);
@@ -183,7 +183,7 @@ fn a_change_that_makes_no_sense_does_nothing() {
     assert_eq!((world.unanswered(), world.epoch(1)), (0, 0));
     let void = |wanted: InvalidChange| {
         let is = |event: &&epoch::Event| **event == epoch::Event::ChangeVoid { reason: wanted };
-        world.node(1).test.of_epochs.iter().filter(is).count()
+        world.node(1).of_epochs.iter().filter(is).count()
     };
     assert_eq!(void(InvalidChange::IsNoVoter(n(9))), 1);
     assert_eq!(void(InvalidChange::OtherEpoch { meant: 7, now: 0 }), 1);
@@ -265,7 +265,7 @@ fn nobody_follows_a_link_that_one_liar_has_signed() {
         world.run(Span::from_secs(8));
         world
     };
-    let led = |world: &World| [1, 3, 4, 5].iter().any(|node| world.node(*node).protocol.members().voters == [n(2)]);
+    let led = |world: &World| [1, 3, 4, 5].iter().any(|node| world.node(*node).replica.members().voters == [n(2)]);
     for seed in 0..30 {
         let world = run(seed, None);
         world.check_order(seed);
@@ -322,7 +322,7 @@ fn a_new_voter_votes_before_it_has_the_state_and_executes_nothing_until_then() {
     world.run(ms(4_000));
     world.ask_often(1, 121..=125);
     world.run(ms(400));
-    assert_eq!(world.node(5).machine, world.node(2).machine);
+    assert_eq!(world.node(5).state, world.node(2).state);
     world.check_order(7);
 }
 
@@ -345,8 +345,8 @@ fn random(seed: u64) -> World {
             world.ask(1 + number % 5, number);
         }
         if world.rng.below(6) == 0 {
-            let current = world.nodes.values().max_by_key(|node| node.protocol.epoch()).expect("some");
-            let (epoch, voters) = (current.protocol.epoch(), current.protocol.members().voters.clone());
+            let current = world.nodes.values().max_by_key(|node| node.replica.epoch()).expect("some");
+            let (epoch, voters) = (current.replica.epoch(), current.replica.members().voters.clone());
             let others: Vec<u32> = all.iter().copied().filter(|node| !voters.contains(&n(*node))).collect();
             let mut promote: Vec<u32> = others.into_iter().filter(|_| world.rng.below(3) == 0).collect();
             promote.truncate(7_usize.saturating_sub(voters.len()).max(1));
@@ -391,10 +391,10 @@ fn whatever_is_lost_late_or_crashes_voters_change_and_after_a_calm_all_is_answer
         let world = random(seed);
         world.check_order(seed);
         assert_eq!(world.unanswered(), 0, "seed {seed}: {:?}", world.pending.keys());
-        let last = world.nodes.values().map(|node| node.protocol.epoch()).max().unwrap_or(0);
-        let newest = world.nodes.values().find(|node| node.protocol.epoch() == last).expect("some");
-        for voter in &newest.protocol.members().voters {
-            assert_eq!(world.nodes[voter].protocol.epoch(), last, "seed {seed}: {voter}");
+        let last = world.nodes.values().map(|node| node.replica.epoch()).max().unwrap_or(0);
+        let newest = world.nodes.values().find(|node| node.replica.epoch() == last).expect("some");
+        for voter in &newest.replica.members().voters {
+            assert_eq!(world.nodes[voter].replica.epoch(), last, "seed {seed}: {voter}");
         }
         epochs += last;
         fetched += (1..=8).map(|node| world.began_without_state(node)).sum::<usize>();

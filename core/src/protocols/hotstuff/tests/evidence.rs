@@ -39,7 +39,7 @@ fn liars_are_convicted_and_nobody_else() {
         let found = gathered.watched(&domain, 64);
         assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
         for node in world.nodes.values().filter(|node| !names.contains(&node.instance().id())) {
-            let known: Vec<_> = node.machine.convicted.iter().map(|conviction| conviction.culprit).collect();
+            let known: Vec<_> = node.state.convicted.iter().map(|conviction| conviction.culprit).collect();
             let told = node.instance().accuser.convictions().iter().map(|conviction| conviction.culprit);
             assert_eq!(told.collect::<Vec<_>>(), known, "seed {seed}");
             assert!(known.iter().all(|culprit| names.contains(culprit)), "seed {seed}: {known:?} of {names:?}");

@@ -2,24 +2,22 @@
 
 use std::sync::Arc;
 
-use super::super::{Event, HardState, HotStuff, Message};
-use super::cluster::{Happening, World, ms};
-use crate::executor::Output;
-use crate::executor::testing::Task;
-use crate::protocol::{Effect, Input, Outcome, Protocol as _};
+use bytes::Bytes;
+
+use super::super::{Event, HardState, Message};
+use super::cluster::{Happening, State, World, ms};
+use crate::protocol::{Applied, Effect, Effects, Input, Outcome, Protocol as _};
 use crate::quorum;
 use crate::replica::Note;
-use crate::replica::epoch::Epochs;
 use crate::replica::testing::CLUSTER;
-use crate::rules::Switches;
-use crate::types::{ClientId, NodeId, RequestNumber, Span};
+use crate::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Span};
 
 impl World {
     /// Hands a message over, as an executor does: its signatures are verified first.
     pub(super) fn deliver(&mut self, from: NodeId, to: NodeId, message: Message) {
         let Some(member) = self.nodes.get(&to) else { return };
         let mut claims = Vec::new();
-        member.protocol.claims(from, &message, &mut claims);
+        member.replica.claims(from, &message, &mut claims);
         if self.ring.verify(&claims).is_ok() {
             self.step(to, Input::Receive { from, message });
         } else {
@@ -34,15 +32,15 @@ impl World {
         if member.broken.is_some() {
             return;
         }
-        let mut effects = member.step(now, input);
+        let mut out = Effects::listening();
+        member.replica.step(now, input, &mut out);
+        let effects: Vec<_> = out.drain().collect();
         self.depth += 1;
-        for effect in effects.drain() {
+        for effect in effects {
             self.carry_out(node, effect);
         }
         self.depth -= 1;
-        if let Some(report) = self.nodes.get_mut(&node).and_then(|member| member.convictions()) {
-            self.step(node, report);
-        }
+        self.tell_convicted(node);
         while self.depth == 0
             && let Some((node, input)) = self.taken.pop_front()
         {
@@ -58,6 +56,17 @@ impl World {
                 self.crash(node);
                 self.start_in(node, ms(5));
             }
+        }
+    }
+
+    /// Tells a replica whom its machine records as convicted, where that has become more.
+    fn tell_convicted(&mut self, node: NodeId) {
+        let Some(member) = self.nodes.get_mut(&node) else { return };
+        let all = &member.state.convicted;
+        if all.len() > member.told {
+            member.told = all.len();
+            let all = all.clone();
+            self.step(node, Input::Convicted(all));
         }
     }
 
@@ -89,35 +98,35 @@ impl World {
     fn carry_out(&mut self, node: NodeId, effect: Effect<Message, HardState, Note<Event>>) {
         let disk = self.rng.span(self.weather.disk);
         let Some(member) = self.nodes.get_mut(&node) else { return };
-        if let Effect::Apply { from, through } = effect {
-            for entry in member.image.entries(from, through) {
-                let first = self.agreed.entry(entry.index).or_insert_with(|| Arc::clone(entry));
-                if first != entry {
-                    self.disagreement = Some(format!("{node} applied {entry:?}, another one {first:?}"));
-                }
+        match effect {
+            Effect::Send { to, message, after } => match after {
+                Some(ticket) if ticket.sequence > member.durable => member.waiting.push((to, message, ticket)),
+                Some(_) | None => self.send(node, to, message),
+            },
+            Effect::Write(write) => {
+                member.writes.push(write);
+                let incarnation = member.image.incarnation;
+                self.plan(disk, Happening::Written { node, incarnation });
             }
-        }
-        if let Effect::Snapshot { index } = effect {
-            assert_eq!(member.applied, index, "a snapshot holds what is applied");
-        }
-        let incarnation = member.image.incarnation;
-        match member.execute(effect) {
-            Some(Task::Emit(output)) => self.emit(node, output),
-            Some(Task::Sync(_)) => self.plan(disk, Happening::Written { node, incarnation }),
-            Some(Task::Report(report @ Input::SnapshotTaken { .. })) => self.taken.push_back((node, report)),
-            Some(Task::Report(report)) => self.step(node, report),
-            None => {}
-        }
-    }
-
-    fn emit(&mut self, node: NodeId, output: Output<Epochs<HotStuff<Switches>>>) {
-        let Some(member) = self.nodes.get_mut(&node) else { return };
-        match output {
-            Output::Send(to, message) => self.send(node, to, message),
-            Output::Answer(client, number, outcome) => self.answered(client, number, outcome),
-            Output::Note(Note::Own(event)) => member.test.events.push(event),
-            Output::Note(Note::Epoch(event)) => member.test.of_epochs.push(event),
-            Output::Note(_) | Output::Operator(_) => {}
+            Effect::Apply { from, through } => self.apply(node, from, through),
+            Effect::Snapshot { index } => {
+                assert_eq!(member.applied, index, "a snapshot is of what is applied");
+                let data = Bytes::from(member.state.encode());
+                let digest = Digest(member.state.sum);
+                self.taken.push_back((node, Input::SnapshotTaken { index, digest, data }));
+            }
+            Effect::Restore { index } => {
+                let snapshot = member.image.snapshot.clone().expect("what is restored is durable");
+                assert_eq!(snapshot.meta.index, index);
+                member.state = State::decode(&snapshot.data);
+                member.applied = index;
+                self.step(node, Input::Applied { through: index, results: Vec::new() });
+            }
+            Effect::Answer { client, number, outcome } => self.answered(client, number, outcome),
+            Effect::Note(Note::Own(event)) => member.events.push(event),
+            Effect::Note(Note::Epoch(event)) => member.of_epochs.push(event),
+            Effect::Broken(fact) => member.broken = Some(fact),
+            Effect::Note(_) | Effect::Project { .. } | Effect::Read { .. } | Effect::AnswerOperator(_) => {}
         }
     }
 
@@ -150,9 +159,42 @@ impl World {
 
     /// Makes the oldest pending write of a node durable.
     pub(super) fn sync_one(&mut self, node: NodeId) {
-        let Some((ticket, released)) = self.nodes.get_mut(&node).and_then(|member| member.sync()) else { return };
-        released.into_iter().for_each(|send| self.emit(node, send));
-        self.step(node, Input::Written(ticket));
+        let Some(member) = self.nodes.get_mut(&node) else { return };
+        if member.writes.is_empty() {
+            return;
+        }
+        let write = member.writes.remove(0);
+        member.image.apply(&write).expect("a write continues the log");
+        member.durable = write.ticket.sequence;
+        let durable = member.durable;
+        let (ready, waiting): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut member.waiting).into_iter().partition(|(.., ticket)| ticket.sequence <= durable);
+        member.waiting = waiting;
+        for (to, message, _) in ready {
+            self.send(node, to, message);
+        }
+        self.step(node, Input::Written(write.ticket));
+    }
+
+    fn apply(&mut self, node: NodeId, from: LogIndex, through: LogIndex) {
+        let Some(member) = self.nodes.get_mut(&node) else { return };
+        let entries: Vec<_> = member.image.entries(from, through).to_vec();
+        assert_eq!(entries.len() as u64, through.0 + 1 - from.0, "what is applied is durable");
+        let mut results = Vec::new();
+        for entry in entries {
+            assert_eq!(entry.index, member.applied.next(), "entries are applied in order");
+            member.applied = entry.index;
+            member.state.apply(&entry);
+            let first = self.agreed.entry(entry.index).or_insert_with(|| Arc::clone(&entry));
+            if *first != entry {
+                self.disagreement = Some(format!("{node} applied {entry:?}, another one {first:?}"));
+            }
+            if entry.client != ClientId(0) {
+                let (index, client, number) = (entry.index, entry.client, entry.number);
+                results.push(Applied { index, client, number, result: Bytes::from_static(b"done") });
+            }
+        }
+        self.step(node, Input::Applied { through, results });
     }
 
     fn answered(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {

@@ -27,7 +27,7 @@ fn refusals(world: &World) -> Vec<VoteRefusal> {
         Event::VoteRefused { reason, .. } => Some(*reason),
         _ => None,
     };
-    world.node(ALONE).test.events.iter().filter_map(of).collect()
+    world.node(ALONE).events.iter().filter_map(of).collect()
 }
 
 fn committed(world: &World) -> u64 {

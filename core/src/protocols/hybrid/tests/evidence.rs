@@ -113,12 +113,12 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(Arc::clone(&evidence)) });
     let all = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1)]);
     assert!(cluster.run_until(20_000, all), "{:?}", (1..=4).map(|node| convicted(&cluster, node)).collect::<Vec<_>>());
-    assert!((1..=4).all(|node| cluster.node(node).protocol.phase() == Phase::Bft));
-    let back = |cluster: &Cluster| (1..=4).all(|node| cluster.node(node).protocol.instance() == 3);
+    assert!((1..=4).all(|node| cluster.node(node).replica.phase() == Phase::Bft));
+    let back = |cluster: &Cluster| (1..=4).all(|node| cluster.node(node).replica.instance() == 3);
     assert!(cluster.run_until(60_000, back), "the rounds go on");
     cluster.ask(1, &[100]);
     assert!(cluster.run_until(20_000, |cluster| cluster.all_done()));
-    assert!((1..=4).all(|node| cluster.node(node).protocol.status().leader != Some(n(1))), "it never leads");
+    assert!((1..=4).all(|node| cluster.node(node).replica.status().leader != Some(n(1))), "it never leads");
     // The same again is no news, also from an older era, and neither is more of it.
     for instance in [0, 3] {
         let evidence = two_histories(n(1), n(1), instance);
@@ -126,12 +126,12 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
         cluster.step(n(3), Input::Receive { from: n(1), message });
     }
     cluster.run(3_000);
-    assert!((1..=4).all(|node| cluster.node(node).protocol.instance() == 3), "nobody switches for what is decided");
+    assert!((1..=4).all(|node| cluster.node(node).replica.instance() == 3), "nobody switches for what is decided");
     cluster.assert_agreement();
     // Whoever was restarted knows it from its store.
     cluster.restart(4);
     assert!(cluster.run_until(20_000, |cluster| {
-        let told = cluster.node(4).protocol.replica().convictions;
+        let told = cluster.node(4).replica.replica().convictions;
         told.iter().map(|conviction| conviction.culprit).eq([n(1)])
     }));
     assert_eq!(convicted(&cluster, 4), [n(1)]);
@@ -142,13 +142,13 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
 fn evidence_of_an_older_era_is_decided_in_the_rounds() {
     let mut cluster = in_calm(4);
     cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(two_histories(n(1), n(1), 0)) });
-    let back = |cluster: &Cluster| (1..=4).all(|node| cluster.node(node).protocol.instance() == 3);
+    let back = |cluster: &Cluster| (1..=4).all(|node| cluster.node(node).replica.instance() == 3);
     assert!(cluster.run_until(60_000, back));
     let late = Message::Evidence(two_histories(n(4), n(4), 2));
     cluster.step(n(2), Input::Receive { from: n(4), message: Message::Later { era: 1, message: Box::new(late) } });
     let both = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1), n(4)]);
     assert!(cluster.run_until(20_000, both), "{:?}", convicted(&cluster, 2));
-    assert!((1..=4).all(|node| cluster.node(node).protocol.instance() == 3), "without a switch");
+    assert!((1..=4).all(|node| cluster.node(node).replica.instance() == 3), "without a switch");
     cluster.assert_agreement();
 }
 
@@ -161,5 +161,5 @@ fn nobody_is_framed() {
     }
     cluster.run(5_000);
     assert!((1..=4).all(|node| convicted(&cluster, node).is_empty()));
-    assert!((1..=4).all(|node| cluster.node(node).protocol.phase() == Phase::Rounds));
+    assert!((1..=4).all(|node| cluster.node(node).replica.phase() == Phase::Rounds));
 }

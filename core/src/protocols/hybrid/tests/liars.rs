@@ -9,7 +9,7 @@ use crate::protocols::hybrid::history::Stop;
 use crate::protocols::hybrid::{leave, rounds};
 use crate::protocols::pbft::{self, PrePrepare, Subject, Value, Vote};
 use crate::replica::testing::TestSigner;
-use crate::replica::testing::cluster::{Tamper, n, random_lies, settings};
+use crate::replica::testing::cluster::{Tamper, n, settings};
 use crate::replica::{Batch, Checkpoint};
 use crate::rng::Rng;
 use crate::types::{NodeId, Wall};
@@ -90,14 +90,35 @@ pub(super) fn root_of_nothing(by: NodeId, era: u64, checkpoint: Checkpoint) -> M
 
 /// Lies of these replicas in all phases.
 pub(super) fn lies(seed: u64, liars: Vec<NodeId>) -> Tamper<Message> {
-    random_lies(seed, liars, |_| false, |rng, by, message| lie(rng, by, 0, message))
+    let mut rng = Rng::new(seed, 99);
+    let mut old: Vec<Message> = Vec::new();
+    Box::new(move |from, _, message| {
+        if !liars.contains(&from) {
+            return vec![message];
+        }
+        if old.len() < 200 {
+            old.push(message.clone());
+        }
+        match rng.below(10) {
+            0..=2 => vec![],
+            3..=5 => lie(&mut rng, from, 0, message),
+            6 => {
+                let again = rng.below(old.len() as u64) as usize;
+                vec![message, old[again].clone()]
+            }
+            _ => vec![message],
+        }
+    })
 }
 
 /// Trap 38.
 #[test]
 fn whatever_one_of_four_says_a_switch_loses_nothing() {
     for seed in 0..150 {
-        let mut cluster = Cluster::with_liars(4, seed, lies);
+        let mut cluster = Cluster::new(4, seed);
+        let liar = n(1 + (seed % 4) as u32);
+        cluster.liars.insert(liar);
+        cluster.tamper = Some(lies(seed, vec![liar]));
         run_with_switch(&mut cluster, seed);
     }
 }
@@ -105,7 +126,10 @@ fn whatever_one_of_four_says_a_switch_loses_nothing() {
 #[test]
 fn whatever_two_of_seven_say_a_switch_loses_nothing() {
     for seed in 0..40 {
-        let mut cluster = Cluster::with_liars(7, seed, lies);
+        let mut cluster = Cluster::new(7, seed);
+        let liars = vec![n(1 + (seed % 7) as u32), n(1 + ((seed + 1 + seed / 7 % 5) % 7) as u32)];
+        cluster.liars.extend(liars.iter().copied());
+        cluster.tamper = Some(lies(seed, liars));
         run_with_switch(&mut cluster, seed);
     }
 }

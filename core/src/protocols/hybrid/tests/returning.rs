@@ -35,8 +35,8 @@ pub(super) fn alarm(cluster: &mut Cluster, node: u32) {
 }
 
 pub(super) fn instances(cluster: &Cluster) -> Vec<u64> {
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.test.is_down && !cluster.liars.contains(node));
-    honest.map(|(_, member)| member.protocol.instance()).collect()
+    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
+    honest.map(|(_, member)| member.replica.instance()).collect()
 }
 
 pub(super) fn all_in(cluster: &Cluster, instance: u64) -> bool {
@@ -181,7 +181,7 @@ fn whenever_one_crashes_the_return_goes_on_and_nothing_is_lost() {
         cluster.run(8);
         switch(&mut cluster, 0);
         (7..=12).for_each(|number| cluster.ask(1, &[number]));
-        let at = |cluster: &Cluster| cluster.nodes.values().any(|node| node.protocol.calm.iter().any(Option::is_some));
+        let at = |cluster: &Cluster| cluster.nodes.values().any(|node| node.replica.calm.iter().any(Option::is_some));
         assert!(cluster.run_until(4_000, at));
         (13..=18).for_each(|number| cluster.ask(1, &[number]));
         (0..happenings).for_each(|_| cluster.tick());
@@ -202,7 +202,7 @@ fn whenever_all_crash_the_return_goes_on_from_the_stores() {
         (1..=6).for_each(|number| cluster.ask(1, &[number]));
         cluster.run(8);
         switch(&mut cluster, 0);
-        let at = |cluster: &Cluster| cluster.nodes.values().any(|node| node.protocol.calm.iter().any(Option::is_some));
+        let at = |cluster: &Cluster| cluster.nodes.values().any(|node| node.replica.calm.iter().any(Option::is_some));
         assert!(cluster.run_until(4_000, at));
         (7..=18).for_each(|number| cluster.ask(1, &[number]));
         (0..happenings).for_each(|_| cluster.tick());
@@ -250,13 +250,13 @@ fn memory_and_store_do_not_grow_with_the_number_of_eras() {
     }
     let (least, most) = (sizes.iter().min(), sizes.iter().max());
     assert!(most.zip(least).is_some_and(|(most, least)| most - least < 64), "{sizes:?}");
-    assert!(cluster.nodes.values().all(|node| node.protocol.bft.is_none() && node.protocol.opening.is_none()));
-    let next: Vec<_> = cluster.nodes.values().map(|node| node.protocol.next_deadline()).collect();
+    assert!(cluster.nodes.values().all(|node| node.replica.bft.is_none() && node.replica.opening.is_none()));
+    let next: Vec<_> = cluster.nodes.values().map(|node| node.replica.next_deadline()).collect();
     assert!(next.iter().all(Option::is_some));
     let claims = |node: u32| {
         let message =
             super::Message::Later { era: u64::MAX, message: Box::new(super::Message::InPhase(Default::default())) };
-        let (mut claims, replica) = (Vec::new(), &cluster.node(node).protocol);
+        let (mut claims, replica) = (Vec::new(), &cluster.node(node).replica);
         Hybrid::claims(replica, n(1), &message, &mut claims);
         claims.len()
     };

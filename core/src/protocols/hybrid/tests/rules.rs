@@ -76,7 +76,7 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
                 let end = bft.ended().filter(|end| end.0 % 4 == 0)?;
                 Some(bft.stable_checkpoint().is_some_and(|stable| stable.checkpoint.sequence == end))
             };
-            for at_end in cluster.nodes.values().filter_map(|node| of(&node.protocol)) {
+            for at_end in cluster.nodes.values().filter_map(|node| of(&node.replica)) {
                 (ended, proven) = (true, proven || at_end);
             }
         }
@@ -93,13 +93,13 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
 fn one_replica_alone_begins_no_era() {
     let believes = |rules| {
         let mut cluster = in_pbft(rules, 1);
-        let proof = cluster.node(2).protocol.rounds.stable().cloned();
+        let proof = cluster.node(2).replica.rounds.stable().cloned();
         let checkpoint =
             crate::replica::Checkpoint { sequence: Sequence(3), ..proof.expect("a checkpoint").proof.checkpoint };
         let message = root_of_nothing(n(4), 0, checkpoint);
         cluster.step(n(2), Input::Receive { from: n(4), message });
         cluster.run(200);
-        cluster.node(2).protocol.instance() != 2
+        cluster.node(2).replica.instance() != 2
     };
     assert!(!believes(with()));
     assert!(believes(without(Rule::HybridReturnFromProven)));
@@ -109,7 +109,7 @@ fn one_replica_alone_begins_no_era() {
 #[test]
 fn the_second_return_takes_twice_as_long() {
     let dwell = |cluster: &Cluster| {
-        let replica = &cluster.node(2).protocol;
+        let replica = &cluster.node(2).replica;
         replica.calm_at().expect("in PBFT").0 - replica.calm_since.0
     };
     let growth = |rules| {
@@ -135,7 +135,7 @@ fn a_convicted_replica_does_not_lead() {
         assert!(cluster.run_until(2_000, Cluster::all_done));
         (1..=4).for_each(|node| cluster.restart(node));
         cluster.run(100);
-        (1..=4).map(|node| cluster.node(node).protocol.rounds.leader().expect("voters").0).collect::<Vec<_>>()
+        (1..=4).map(|node| cluster.node(node).replica.rounds.leader().expect("voters").0).collect::<Vec<_>>()
     };
     assert_eq!(leader(with()), [2; 4]);
     assert_eq!(leader(without(Rule::HybridConvictedNeverLeads)), [1; 4]);
@@ -152,6 +152,6 @@ fn eras_that_cannot_be_are_signs() {
     {
         cluster.step(n(2), Input::Receive { from: n(4), message });
     }
-    let level = cluster.node(2).protocol.threat(now(&cluster));
+    let level = cluster.node(2).replica.threat(now(&cluster));
     assert_eq!(level, crate::protocols::hybrid::threat::Level::Low);
 }

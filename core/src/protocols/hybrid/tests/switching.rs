@@ -10,12 +10,12 @@ use crate::rules::Rule;
 use crate::types::{LogIndex, Mono, NodeId, Now, Wall};
 
 fn phases(cluster: &Cluster) -> Vec<Phase> {
-    cluster.nodes.values().map(|node| node.protocol.phase()).collect()
+    cluster.nodes.values().map(|node| node.replica.phase()).collect()
 }
 
 pub(super) fn all_in_bft(cluster: &Cluster) -> bool {
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.test.is_down && !cluster.liars.contains(node));
-    honest.into_iter().all(|(_, member)| member.protocol.phase() == Phase::Bft)
+    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
+    honest.into_iter().all(|(_, member)| member.replica.phase() == Phase::Bft)
 }
 
 /// A replica finds evidence, against the last one.
@@ -26,10 +26,10 @@ pub(super) fn convict(cluster: &mut Cluster, node: u32) {
 
 /// A replica finds evidence.
 pub(super) fn convict_one(cluster: &mut Cluster, node: u32, liar: NodeId) {
-    let Some(member) = cluster.nodes.get_mut(&n(node)).filter(|member| !member.test.is_down) else { return };
+    let Some(member) = cluster.nodes.get_mut(&n(node)).filter(|member| !member.is_down) else { return };
     let now = Now { mono: Mono(cluster.now), wall: Wall(cluster.now) };
     let mut out = Effects::listening();
-    member.protocol.convict(now, liar, &mut out);
+    member.replica.convict(now, liar, &mut out);
     cluster.take(n(node), out);
 }
 
@@ -42,8 +42,8 @@ pub(super) fn believed(cluster: &Cluster) -> BTreeMap<LogIndex, (u64, u64)> {
 pub(super) fn assert_kept(cluster: &Cluster, before: &BTreeMap<LogIndex, (u64, u64)>) {
     let changed = before.iter().find(|(index, what)| cluster.ordered.get(index) != Some(what));
     assert_eq!(changed, None, "a client believed this");
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.test.is_down && !cluster.liars.contains(node));
-    let shortest = honest.map(|(_, member)| member.protocol.log().last_index()).min();
+    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
+    let shortest = honest.map(|(_, member)| member.replica.log().last_index()).min();
     assert!(before.keys().max() <= shortest.as_ref(), "{shortest:?}");
 }
 
@@ -185,7 +185,7 @@ pub(super) fn run_with_switch(cluster: &mut Cluster, seed: u64) {
         match cluster.rng.below(8) {
             0 => {
                 let node = 1 + cluster.rng.below(nodes) as u32;
-                if !cluster.node(node).test.is_down {
+                if !cluster.node(node).is_down {
                     let delay = cluster.rng.below(1_000_000);
                     cluster.restart_later(node, delay);
                 }

@@ -9,12 +9,12 @@ use crate::rules::Switches;
 use crate::types::{Mono, NodeId, Term};
 
 fn replica(cluster: &Cluster, node: u32) -> &Hybrid<Switches> {
-    &cluster.node(node).protocol
+    &cluster.node(node).replica
 }
 
 /// The hybrid's own events at a node, in order.
 fn told(cluster: &Cluster, node: u32) -> Vec<Event> {
-    let events = cluster.node(node).test.events.iter();
+    let events = cluster.node(node).events.iter();
     events
         .filter_map(|event| if let crate::event::Event::Hybrid(event) = event { Some(event.clone()) } else { None })
         .collect()
@@ -120,7 +120,7 @@ fn a_switch_among_honest_replicas_leaves_no_signs() {
         for (node, member) in &cluster.nodes {
             let suspects: Vec<NodeId> = (1..=4)
                 .map(n)
-                .filter(|peer| member.protocol.monitor.level_of(*peer, now) > threat::Level::None)
+                .filter(|peer| member.replica.monitor.level_of(*peer, now) > threat::Level::None)
                 .collect();
             assert_eq!(suspects, [], "seed {seed}: {node} suspects them");
         }

@@ -11,8 +11,8 @@ use crate::replica::testing::cluster::{CALM, ROUGH, n};
 
 /// All honest replicas are in the rounds of one era.
 fn is_back(cluster: &Cluster) -> bool {
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.test.is_down && !cluster.liars.contains(node));
-    let mut honest = honest.map(|(_, member)| &member.protocol);
+    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
+    let mut honest = honest.map(|(_, member)| &member.replica);
     let all = instances(cluster);
     all.windows(2).all(|pair| pair[0] == pair[1]) && honest.all(|replica| replica.phase() == Phase::Rounds)
 }
@@ -32,7 +32,7 @@ fn wander(mut cluster: Cluster, seed: u64) -> u64 {
         match cluster.rng.below(9) {
             0 | 1 => {
                 let node = 1 + cluster.rng.below(nodes) as u32;
-                if !cluster.node(node).test.is_down {
+                if !cluster.node(node).is_down {
                     let delay = cluster.rng.below(2_500_000);
                     cluster.restart_later(node, delay);
                 }

@@ -183,7 +183,7 @@ fn no_sequence_of_messages_panics_or_fills_the_memory() {
                     let from = node(&mut rng);
                     let message = message(&mut rng, from);
                     let mut claims = Vec::new();
-                    crate::protocol::Protocol::claims(&cluster.node(2).protocol, from, &message, &mut claims);
+                    crate::protocol::Protocol::claims(&cluster.node(2).replica, from, &message, &mut claims);
                     assert!(claims.len() < 400, "seed {seed}: claims are bounded");
                     cluster.step_alone(n(2), Input::Receive { from, message });
                 }
@@ -194,9 +194,9 @@ fn no_sequence_of_messages_panics_or_fills_the_memory() {
                 break;
             }
         }
-        let (slots, changes, words) = cluster.node(2).protocol.held();
+        let (slots, changes, words) = cluster.node(2).replica.held();
         assert!(slots <= 16 + 4 && changes <= 4 && words <= 4 * 4, "seed {seed}: {slots} {changes} {words}");
-        let log = cluster.node(2).protocol.log();
+        let log = cluster.node(2).replica.log();
         let indexes = log.iter().zip(log.base().index.0 + 1..);
         assert!(indexes.into_iter().all(|(entry, index)| entry.index.0 == index), "seed {seed}");
     }

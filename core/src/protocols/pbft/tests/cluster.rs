@@ -68,15 +68,15 @@ impl Cluster {
     }
 
     pub(super) fn view(&self, node: u32) -> u64 {
-        self.node(node).protocol.view().0
+        self.node(node).replica.view().0
     }
 
     pub(super) fn executed(&self, node: u32) -> u64 {
-        self.node(node).protocol.executed().0
+        self.node(node).replica.executed().0
     }
 
     pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
-        self.node(node).test.events.iter().any(|event| matches!(event, AnyEvent::Pbft(event) if wanted(event)))
+        self.node(node).events.iter().any(|event| matches!(event, AnyEvent::Pbft(event) if wanted(event)))
     }
 
     /// Whether writes of a node are on their way.
@@ -86,9 +86,9 @@ impl Cluster {
 
     /// Has a primary order a batch without requests.
     pub(super) fn tick_now(&mut self, node: u32) {
-        let now = self.clock(self.node(node).test.skew);
+        let now = self.clock(self.node(node).skew);
         let mut out = Effects::listening();
-        let replica = &mut self.nodes.get_mut(&n(node)).expect("a member").protocol;
+        let replica = &mut self.nodes.get_mut(&n(node)).expect("a member").replica;
         replica.propose(now, Vec::new(), &mut out);
         self.take(n(node), out);
         self.step(n(node), Input::ExpiryAt(None));
@@ -97,9 +97,9 @@ impl Cluster {
     /// One step whose effects go nowhere; messages are counted.
     pub(super) fn step_alone(&mut self, node: NodeId, input: Input<Message>) {
         let Some(member) = self.nodes.get_mut(&node).filter(|node| node.broken.is_none()) else { return };
-        let now = Now { mono: Mono(self.now), wall: Wall(self.now + member.test.skew) };
+        let now = Now { mono: Mono(self.now), wall: Wall(self.now + member.skew) };
         let mut out = Effects::listening();
-        member.protocol.step(now, input, &mut out);
+        member.replica.step(now, input, &mut out);
         for effect in out.drain() {
             match effect {
                 Effect::Send { .. } => self.sent += 1,

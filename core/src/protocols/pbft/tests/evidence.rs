@@ -91,7 +91,7 @@ fn what_the_cluster_has_decided_is_what_replicas_know() {
         });
         for (node, member) in cluster.nodes.iter().filter(|(node, _)| !liars.contains(node)) {
             let recorded: Vec<NodeId> = member.machine.convicted().iter().map(|known| known.culprit).collect();
-            let told = member.protocol.accuser.convictions();
+            let told = member.replica.accuser.convictions();
             let known: Vec<NodeId> = told.iter().map(|conviction| conviction.culprit).collect();
             assert!(recorded.starts_with(&known), "seed {seed}: {node} knows {known:?} of {recorded:?}");
             decided += known.len();

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::cluster::{Cluster, Tamper};
+use super::cluster::{Cluster, Tamper, n};
 use super::runs::rough_run;
 use super::safety::other;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _, Statement};
 use crate::protocols::pbft::{Message, NewView, Subject, ViewChange, Vote};
-use crate::replica::testing::cluster::random_lies;
 use crate::replica::testing::{CLUSTER, TestSigner};
 use crate::rng::Rng;
 use crate::types::{NodeId, Sequence, Term};
@@ -83,14 +82,36 @@ fn lie(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
 
 /// Lies of these replicas: some are left out, some are other words, some are old ones once more.
 pub(super) fn lies(seed: u64, liars: Vec<NodeId>) -> Tamper {
-    random_lies(seed, liars, |message| matches!(message, Message::Chunk(_)), lie)
+    let mut rng = Rng::new(seed, 99);
+    let mut old: Vec<Message> = Vec::new();
+    Box::new(move |from, _, message| {
+        if !liars.contains(&from) {
+            return vec![message];
+        }
+        if old.len() < 200 {
+            old.push(message.clone());
+        }
+        match rng.below(10) {
+            _ if matches!(message, Message::Chunk(_)) => lie(&mut rng, from, message),
+            0..=2 => vec![],
+            3..=5 => lie(&mut rng, from, message),
+            6 => {
+                let again = rng.below(old.len() as u64) as usize;
+                vec![message, old[again].clone()]
+            }
+            _ => vec![message],
+        }
+    })
 }
 
 #[test]
 fn whatever_one_of_four_says_the_others_agree_and_go_on() {
     let mut seen = BTreeSet::new();
     for seed in 0..150 {
-        let mut cluster = Cluster::with_liars(4, seed, lies);
+        let mut cluster = Cluster::new(4, seed);
+        let liar = n(1 + (seed % 4) as u32);
+        cluster.liars.insert(liar);
+        cluster.tamper = Some(lies(seed, vec![liar]));
         rough_run(&mut cluster, 4, 25);
         seen.append(&mut cluster.seen);
     }
@@ -102,7 +123,10 @@ fn whatever_one_of_four_says_the_others_agree_and_go_on() {
 #[test]
 fn whatever_two_of_seven_say_the_others_agree_and_go_on() {
     for seed in 0..60 {
-        let mut cluster = Cluster::with_liars(7, seed, lies);
+        let mut cluster = Cluster::new(7, seed);
+        let liars = vec![n(1 + (seed % 7) as u32), n(1 + ((seed + 1 + seed / 7 % 5) % 7) as u32)];
+        cluster.liars.extend(liars.iter().copied());
+        cluster.tamper = Some(lies(seed, liars));
         rough_run(&mut cluster, 7, 25);
     }
 }

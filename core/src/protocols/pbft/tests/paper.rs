@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::cluster::{Cluster, n, settings};
 use crate::crypto::{Identity, Signature, Signer, Statement};
-use crate::executor::testing::Journal;
-use crate::executor::{self, Output};
-use crate::protocol::{Input, Outcome, Protocol as _};
-use crate::protocols::pbft::{Event, Pbft, Phase};
+use crate::membership::Membership;
+use crate::protocol::{Effect, Effects, Input, Outcome, Protocol as _};
+use crate::protocols::pbft::{Event, HardState, Pbft, Phase};
 use crate::replica::Signers;
 use crate::replica::testing::{TestSigner, bundle};
 use crate::rules::Switches;
-use crate::types::{NodeId, Now};
+use crate::storage::{DiskImage, Format};
+use crate::types::{LogIndex, Mono, NodeId, Now, Wall};
 
 /// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
 /// executed", and §4.1: the client waits for f+1 replies.
@@ -120,7 +120,7 @@ fn checkpoints_keep_the_log_and_the_store_short() {
     assert!(cluster.run_until(1_000, Cluster::all_done));
     cluster.run(100);
     for node in 1..=4 {
-        let (replica, image) = (&cluster.node(node).protocol, &cluster.node(node).image);
+        let (replica, image) = (&cluster.node(node).replica, &cluster.node(node).image);
         assert!(replica.log().iter().count() < 16, "the log of {node}");
         assert!(image.hard.slots.len() < 16 && image.log.len() < 16, "the store of {node}");
         assert_eq!(image.snapshot.as_ref().map(|snapshot| snapshot.meta.index), Some(image.base.index));
@@ -142,7 +142,7 @@ fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
     cluster.run(2_000);
     assert!(cluster.noted(4, |event| matches!(event, Event::Transferred { .. })));
     assert_eq!((cluster.executed(4), cluster.states().len()), (cluster.executed(1), 1));
-    assert_eq!(cluster.node(4).protocol.replica().phase, Phase::Normal);
+    assert_eq!(cluster.node(4).replica.replica().phase, Phase::Normal);
     cluster.assert_agreement();
 }
 
@@ -150,13 +150,44 @@ fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
 #[test]
 fn an_immediate_executor_needs_no_reports() {
     let config = Cluster::with(settings(1), Switches::all_on(), 1).config;
-    let mut cluster = executor::Cluster::<Pbft<_>, _>::new(&config, &[n(1)], &Journal::default());
+    let format = Arc::new(Format { cluster: 1, node: n(1), members: Membership::of(vec![n(1)]) });
+    let mut image = DiskImage::<HardState> { format: Some(format), ..DiskImage::empty() };
+    let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
+    let mut replica = Pbft::recover(&config, n(1), &image, 0, now);
+    let mut answered = Vec::new();
     for number in 1..=9 {
-        let outputs = cluster.step(n(1), Input::Requests(vec![bundle(1, &[number], 3)])).unwrap();
-        assert!(matches!(&outputs[..], [Output::Answer(_, _, Outcome::Replied(reply))] if reply.index.0 == number));
-        assert_eq!(cluster.nodes()[0].protocol.log().base().index.0, number / 4 * 4);
+        let mut out = Effects::immediate();
+        replica.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), &mut out);
+        let effects: Vec<_> = out.drain().collect();
+        assert!(!effects.iter().any(|effect| matches!(effect, Effect::Broken(_))));
+        let applied = effects.iter().find_map(|effect| match effect {
+            Effect::Apply { through, .. } => Some(*through),
+            _ => None,
+        });
+        let through = applied.expect("applied at once");
+        assert_eq!(through, LogIndex(number));
+        let snapshot = effects.iter().any(|effect| matches!(effect, Effect::Snapshot { .. }));
+        assert_eq!(snapshot, number % 4 == 0);
+        if snapshot {
+            let (digest, data) = (crate::types::Digest(number), bytes::Bytes::from_static(b"state"));
+            replica.step(now, Input::SnapshotTaken { index: through, digest, data }, &mut out);
+        }
+        let entry = replica.log().get(through).cloned();
+        let (client, number) = (crate::types::ClientId(1), crate::types::RequestNumber(number));
+        assert_eq!(entry.map(|entry| entry.number), (through.0 % 4 != 0).then_some(number), "or it is in the snapshot");
+        let results = vec![crate::protocol::Applied { index: through, client, number, result: bytes::Bytes::new() }];
+        replica.step(now, Input::Applied { through, results }, &mut out);
+        for effect in effects.iter().chain(out.as_slice()) {
+            if let Effect::Write(write) = effect {
+                image.apply(write).expect("a write continues the log");
+            }
+        }
+        answered.extend(out.drain().filter(|effect| {
+            matches!(effect, Effect::Answer { outcome: Outcome::Replied(reply), .. } if reply.index == through)
+        }));
     }
-    let executor::Executor { protocol: replica, image, .. } = &cluster.nodes()[0];
-    let again = Pbft::recover(&config, n(1), image, 0, Now::default());
+    assert_eq!(answered.len(), 9);
+    assert_eq!(replica.log().base().index, LogIndex(8));
+    let again = Pbft::recover(&config, n(1), &image, 0, now);
     assert_eq!((again.executed(), again.log()), (replica.executed(), replica.log()));
 }

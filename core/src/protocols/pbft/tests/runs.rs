@@ -26,7 +26,7 @@ pub(super) fn calm_down(cluster: &mut Cluster, nodes: u32) {
 }
 
 pub(super) fn describe(cluster: &Cluster, nodes: u32) -> String {
-    let of = |node| format!("{node}: {:?}\n", cluster.node(node).protocol.replica());
+    let of = |node| format!("{node}: {:?}\n", cluster.node(node).replica.replica());
     (1..=nodes).map(of).collect()
 }
 

@@ -329,6 +329,6 @@ fn a_primary_that_stamps_the_future_is_left() {
     cluster.ask(1, &[1]);
     assert!(cluster.run_until(3_000, Cluster::all_done));
     assert!(cluster.view(2) > 0);
-    assert!(cluster.node(2).protocol.log().iter().all(|entry| entry.log_time < Wall(10_000_000)));
+    assert!(cluster.node(2).replica.log().iter().all(|entry| entry.log_time < Wall(10_000_000)));
     cluster.assert_agreement();
 }

@@ -281,9 +281,9 @@ fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
     let old = cluster.bundle(1, &[2]);
     cluster.request(n(4), &old);
     cluster.run(50);
-    assert_eq!(cluster.node(4).protocol.replica().waiting, 1);
+    assert_eq!(cluster.node(4).replica.replica().waiting, 1);
     cluster.run(1_000);
-    assert_eq!(cluster.node(4).protocol.replica().waiting, 0);
+    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4), cluster.executed(1) - before], [0, 0, 1]);
     cluster.assert_agreement();
 }
@@ -304,7 +304,7 @@ fn nor_does_it_cost_one_while_others_are_served() {
         cluster.ask(2, &[number]);
         cluster.run(25);
     }
-    assert_eq!(cluster.node(4).protocol.replica().waiting, 0);
+    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4)], [0, 0]);
     cluster.assert_agreement();
 }
@@ -321,7 +321,7 @@ fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     assert_eq!(cluster.executed(4), 1);
     let copy = cluster.bundle(1, &[1]);
     cluster.request(n(4), &copy);
-    assert_eq!(cluster.node(4).protocol.replica().waiting, 0);
+    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
 }
 
 /// Trap 30: what clients were told is part of what a checkpoint proves.

@@ -178,7 +178,7 @@ impl Cluster {
                     self.unfinished = Some((node, report));
                 }
                 Some(Task::Report(report)) => reports.push(report),
-                Some(Task::Sync(_)) | None => {}
+                Some(Task::Sync) | None => {}
             }
         }
         self.emit(node, outputs);

@@ -10,7 +10,7 @@ fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
     }
     cluster.change_to(0, swap(&[5], &[2]));
     assert_eq!(cluster.epoch(2), 1, "the removed one knows");
-    assert!(!cluster.node(2).protocol.members().is_voter(n(2)));
+    assert!(!cluster.node(2).replica.members().is_voter(n(2)));
     cluster.assert_one_state();
     cluster.crash(1);
     for number in 7..=12 {
@@ -104,7 +104,7 @@ fn of_two_changes_that_race_one_happens<P: Case>() {
         assert!(cluster.run_until(20_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1)), "seed {seed}");
         cluster.run(3_000);
         let members: std::collections::BTreeSet<_> =
-            (1..=4).map(|node| cluster.node(node).protocol.members().voters.clone()).collect();
+            (1..=4).map(|node| cluster.node(node).replica.members().voters.clone()).collect();
         assert_eq!(members.len(), 1);
         let voters = members.into_iter().next().expect("one");
         assert!(voters == ids(&[2, 3, 4, 5]) || voters == ids(&[1, 3, 4, 6]), "{voters:?}");

@@ -31,7 +31,7 @@ fn a_long_chain_is_followed_message_by_message<P: Case>() {
     cluster.serves(1, 1);
     cluster.restart(6);
     cluster.change_to(20, swap(&[6], &[1]));
-    assert_eq!(cluster.node(6).protocol.proofs().len(), 21);
+    assert_eq!(cluster.node(6).replica.proofs().len(), 21);
     cluster.serves(1, 2);
     cluster.assert_one_state();
 }
@@ -60,13 +60,13 @@ fn a_removed_replica_orders_nothing_any_more<P: Case>() {
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[1]));
     cluster.run(3_000);
-    let before = cluster.node(1).protocol.instance().last_index();
+    let before = cluster.node(1).replica.instance().last_index();
     let said = |cluster: &Cluster<P>| cluster.said.keys().filter(|(node, _)| *node == n(1)).count();
     let votes = said(&cluster);
     for number in 2..=6 {
         cluster.serves(1, number);
     }
-    assert_eq!(cluster.node(1).protocol.instance().last_index(), before);
+    assert_eq!(cluster.node(1).replica.instance().last_index(), before);
     assert_eq!(said(&cluster), votes);
     cluster.restart(1);
     cluster.run(3_000);

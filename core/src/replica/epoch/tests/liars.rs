@@ -85,7 +85,7 @@ fn a_chain_with_one_false_proof_is_followed_up_to_there<P: Case>() {
     ];
     send(&mut cluster, 4, 5, Message::Proofs(chain));
     cluster.run(50);
-    assert_eq!((cluster.epoch(5), cluster.node(5).protocol.members()), (1, &new));
+    assert_eq!((cluster.epoch(5), cluster.node(5).replica.members()), (1, &new));
 }
 
 /// It is as if it had said nothing: the others are a quorum.

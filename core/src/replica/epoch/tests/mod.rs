@@ -148,7 +148,7 @@ fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
 
 impl<P: Case> Cluster<P> {
     fn epoch(&self, node: u32) -> u64 {
-        self.node(node).protocol.epoch()
+        self.node(node).replica.epoch()
     }
 
     /// The operator asks all who vote, as it would do that hears nothing.
@@ -176,7 +176,7 @@ impl<P: Case> Cluster<P> {
     }
 
     fn are_in(&self, voters: &[NodeId], epoch: u64) -> bool {
-        let up = voters.iter().filter(|voter| !self.node(voter.0).test.is_down && !self.liars.contains(voter));
+        let up = voters.iter().filter(|voter| !self.node(voter.0).is_down && !self.liars.contains(voter));
         up.clone().count() > 0 && up.clone().all(|voter| self.epoch(voter.0) == epoch)
     }
 
@@ -191,18 +191,14 @@ impl<P: Case> Cluster<P> {
     fn assert_one_state(&mut self) {
         let done = self.run_until(8_000, |cluster| cluster.voters_states().len() == 1);
         self.assert_agreement();
-        let status = |voter: &NodeId| (*voter, self.epoch(voter.0), Protocol::status(&self.node(voter.0).protocol));
+        let status = |voter: &NodeId| (*voter, self.epoch(voter.0), Protocol::status(&self.node(voter.0).replica));
         let voters: Vec<_> = self.settings.voters.iter().map(status).collect();
         assert!(done, "{} states among the voters: {voters:#?}", self.voters_states().len());
     }
 
     fn voters_states(&self) -> std::collections::BTreeSet<Digest> {
         let voters = self.settings.voters.iter().filter(|voter| !self.liars.contains(voter));
-        voters
-            .map(|voter| self.node(voter.0))
-            .filter(|node| !node.test.is_down)
-            .map(|node| node.machine.digest())
-            .collect()
+        voters.map(|voter| self.node(voter.0)).filter(|node| !node.is_down).map(|node| node.machine.digest()).collect()
     }
 
     fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
@@ -210,13 +206,13 @@ impl<P: Case> Cluster<P> {
             crate::event::Event::Epoch(event) => wanted(event),
             _ => false,
         };
-        self.node(node).test.events.iter().any(of_epochs)
+        self.node(node).events.iter().any(of_epochs)
     }
 }
 
 /// Who votes in the newest epoch that anybody has begun, and which that is.
 fn newest<P: Case>(cluster: &Cluster<P>) -> (u64, Vec<NodeId>) {
-    let of = |node: &cluster::Node<Epochs<P>>| (node.protocol.epoch(), node.protocol.members().voters.clone());
+    let of = |node: &cluster::Node<Epochs<P>>| (node.replica.epoch(), node.replica.members().voters.clone());
     cluster.nodes.values().map(of).max().expect("some nodes")
 }
 

@@ -69,13 +69,13 @@ fn a_restart_of_all_in_a_later_epoch_goes_on_there<P: Case>() {
         cluster.change_to(epoch, if epoch % 2 == 0 { swap(&[5], &[1]) } else { swap(&[1], &[5]) });
     }
     cluster.run(1_000);
-    let proofs = cluster.node(2).protocol.proofs().to_vec();
+    let proofs = cluster.node(2).replica.proofs().to_vec();
     for node in 1..=6 {
         cluster.crash_and_lose(node);
         cluster.restart(node);
     }
     assert!((1..=5).filter(|node| *node != 1).all(|node| cluster.epoch(node) == 3));
-    assert_eq!(cluster.node(2).protocol.proofs(), proofs);
+    assert_eq!(cluster.node(2).replica.proofs(), proofs);
     cluster.serves(1, 9);
     cluster.assert_one_state();
 }

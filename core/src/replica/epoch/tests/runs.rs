@@ -21,7 +21,7 @@ fn rough<P: Case>(seed: u64, rounds: u64) -> (u64, Cluster<P>) {
             }
             5 => {
                 let node = drawn(&mut cluster, &ids(&[1, 2, 3, 4, 5, 6, 7]));
-                if !cluster.node(node.0).test.is_down {
+                if !cluster.node(node.0).is_down {
                     let delay = cluster.rng.below(1_500_000);
                     cluster.restart_later(node.0, delay);
                 }
@@ -49,7 +49,7 @@ fn rough<P: Case>(seed: u64, rounds: u64) -> (u64, Cluster<P>) {
     cluster.network = cluster::CALM;
     cluster.cut.clear();
     for node in 1..=7 {
-        if cluster.node(node).test.is_down {
+        if cluster.node(node).is_down {
             cluster.restart(node);
         }
     }

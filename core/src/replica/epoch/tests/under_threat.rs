@@ -26,8 +26,8 @@ fn signs(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
 }
 
 fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
-    let up = cluster.settings.voters.iter().map(|voter| cluster.node(voter.0)).filter(|node| !node.test.is_down);
-    up.map(|node| node.protocol.instance().phase()).collect()
+    let up = cluster.settings.voters.iter().map(|voter| cluster.node(voter.0)).filter(|node| !node.is_down);
+    up.map(|node| node.replica.instance().phase()).collect()
 }
 
 fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
@@ -44,7 +44,7 @@ fn switch(cluster: &mut Cluster<Replica>) {
 
 fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
     let is = |event: &Noted| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. }));
-    cluster.node(node).test.events.iter().any(is)
+    cluster.node(node).events.iter().any(is)
 }
 
 /// What a replica has told of a change that waits, or that ends a history that was stopped.
@@ -54,7 +54,7 @@ fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
         Noted::Hybrid(event @ (ChangeWaits { .. } | ChangeFree | EndedByConclusion { .. })) => Some(event.clone()),
         _ => None,
     };
-    cluster.node(node).test.events.iter().filter_map(of_change).collect()
+    cluster.node(node).events.iter().filter_map(of_change).collect()
 }
 
 /// What clients believe, by where it stands.
@@ -82,7 +82,7 @@ fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
     cluster.run(2_500);
     cluster.serves(1, 2);
     assert!((1..=4).all(|node| cluster.epoch(node) == 0), "three seconds of ten have to go by");
-    let led = cluster.node(2).protocol.instance().term();
+    let led = cluster.node(2).replica.instance().term();
     assert_eq!((led, phases(&cluster)), (Term(0), vec![Phase::Rounds; 4]));
     let waits = hybrid::Event::ChangeWaits { until: Until::Calm };
     let by_all = |cluster: &Cluster<Replica>| (1..=4).flat_map(|node| told(cluster, node)).collect::<Vec<_>>();
@@ -190,7 +190,7 @@ fn a_change_in_a_history_that_is_stopped_ends_the_epoch_where_that_is_concluded(
         cluster.assert_one_state();
         assert_kept(&cluster, &before);
         assert_terms_rise(&cluster);
-        let events = &cluster.node(2).test.events;
+        let events = &cluster.node(2).events;
         let place = |wanted: fn(&Noted) -> bool| events.iter().position(wanted);
         let ended = place(|event| matches!(event, Noted::Epoch(Event::Ended { .. })));
         let stopped = place(|event| matches!(event, Noted::Hybrid(hybrid::Event::Stopped { .. })));
@@ -289,7 +289,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
                 0 => voters.iter().for_each(|node| signs(&mut cluster, node.0, 6)),
                 1 | 2 => {
                     let node = 1 + cluster.rng.below(6) as u32;
-                    if !cluster.node(node).test.is_down {
+                    if !cluster.node(node).is_down {
                         let delay = cluster.rng.below(2_500_000);
                         cluster.restart_later(node, delay);
                     }
@@ -321,7 +321,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
         cluster.network = cluster::CALM;
         cluster.cut.clear();
         for node in 1..=6 {
-            if cluster.node(node).test.is_down {
+            if cluster.node(node).is_down {
                 cluster.restart(node);
             }
         }

@@ -41,11 +41,11 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn request(&mut self, to: NodeId, bundle: &Arc<Bundle>) {
-        if self.nodes[&to].test.is_down || self.deaf == Some((to, bundle.client())) {
+        if self.nodes[&to].is_down || self.deaf == Some((to, bundle.client())) {
             return;
         }
         let mut claims = Vec::new();
-        self.nodes[&to].protocol.request_claims(bundle, &mut claims);
+        self.nodes[&to].replica.request_claims(bundle, &mut claims);
         if self.verifier.verify(&claims).is_ok() {
             self.step(to, Input::Requests(vec![Arc::clone(bundle)]));
         }

@@ -1,22 +1,21 @@
 //! What the world does for a replica: sends, disks, machines, clocks.
 
 use super::{Cluster, Happening, Subject};
-use crate::crypto::{Hash256, Verified};
+use crate::crypto::Hash256;
+use crate::entry::EntryKind;
 use crate::event::Event;
-use crate::executor::Output;
-use crate::executor::testing::Task;
-use crate::protocol::{Effect, Effects, Input};
+use crate::protocol::{Applied, Effect, Effects, Input};
 use crate::types::{LogIndex, Mono, NodeId};
 
 impl<S: Subject> Cluster<S> {
     pub(crate) fn step(&mut self, node: NodeId, input: Input<S::Message>) {
-        let Some(skew) =
-            self.nodes.get(&node).filter(|node| !node.test.is_down && node.broken.is_none()).map(|n| n.test.skew)
+        let Some(skew) = self.nodes.get(&node).filter(|node| !node.is_down && node.broken.is_none()).map(|n| n.skew)
         else {
             return;
         };
         let now = self.clock(skew);
-        let out = self.nodes.get_mut(&node).expect("a member").step(now, input);
+        let mut out = Effects::listening();
+        self.nodes.get_mut(&node).expect("a member").replica.step(now, input, &mut out);
         self.take(node, out);
     }
 
@@ -29,40 +28,39 @@ impl<S: Subject> Cluster<S> {
     }
 
     fn carry_out(&mut self, node: NodeId, effect: Effect<S::Message, S::Hard, S::Event>) {
-        if let Effect::Apply { from, through } = effect {
-            self.check_applied(node, from, through);
-        }
         let member = self.nodes.get_mut(&node).expect("a member");
-        if let Effect::Restore { index } = effect
-            && self.takes_any_snapshot
-            && let Some(snapshot) = member.image.snapshot.clone()
-            && member.machine.restore(&snapshot.data).is_err()
-        {
-            member.applied = index;
-            return self.report(node, Input::Applied { through: index, results: Vec::new() });
-        }
-        match member.execute(effect) {
-            Some(Task::Emit(output)) => self.emit(node, output),
-            Some(Task::Sync(ticket)) => {
-                let is_spared = self.slow_after_first_write && ticket.sequence == 1;
+        match effect {
+            Effect::Send { to, message, after } => match after.filter(|ticket| ticket.sequence > member.durable) {
+                Some(ticket) => member.waiting.push((to, message, ticket)),
+                None => self.leaves(node, to, message),
+            },
+            Effect::Write(write) => {
+                let is_spared = self.slow_after_first_write && write.ticket.sequence == 1;
+                member.writes.push_back(write);
                 let incarnation = member.image.incarnation;
                 let delay = self.network.sync.0 + self.rng.below(self.network.sync.1 - self.network.sync.0);
                 let delay = if self.slow.contains(&node) && !is_spared { 10_000_000 } else { delay };
                 self.after(delay, Happening::Synced { node, incarnation });
             }
-            Some(Task::Report(report)) => {
-                self.report(node, report);
-                self.report_convictions(node);
+            Effect::Apply { from, through } => self.apply(node, from, through),
+            Effect::Snapshot { index } => {
+                let (digest, data) = (member.machine.snapshot_digest(), member.machine.snapshot());
+                self.report(node, Input::SnapshotTaken { index, digest, data });
             }
-            None => {}
-        }
-    }
-
-    fn emit(&mut self, node: NodeId, output: Output<S>) {
-        match output {
-            Output::Send(to, message) => self.leaves(node, to, message),
-            Output::Answer(client, number, outcome) => self.answer(client, number, outcome),
-            Output::Note(event) => {
+            Effect::Restore { index } => {
+                let snapshot = member.image.snapshot.clone().expect("a durable snapshot");
+                assert_eq!(snapshot.meta.index, index);
+                let restored = member.machine.restore(&snapshot.data);
+                assert!(restored.is_ok() || self.takes_any_snapshot, "a proven snapshot is a state");
+                let convicted = member.machine.convicted().to_vec();
+                if !convicted.is_empty() {
+                    self.report(node, Input::Convicted(convicted));
+                }
+                self.report(node, Input::Applied { through: index, results: Vec::new() });
+            }
+            Effect::Answer { client, number, outcome } => self.answer(client, number, outcome),
+            Effect::Broken(fact) => member.broken = Some(fact),
+            Effect::Note(event) => {
                 let event = event.into();
                 let kind = match &event {
                     Event::Pbft(event) => format!("{event:?}"),
@@ -70,41 +68,48 @@ impl<S: Subject> Cluster<S> {
                     event => format!("{event:?}"),
                 };
                 self.seen.insert(kind.split([' ', '{']).next().unwrap_or_default().to_owned());
-                self.nodes.get_mut(&node).expect("a member").test.events.push(event);
+                member.events.push(event);
             }
-            Output::Operator(_) => {}
+            Effect::Read { .. } | Effect::Project { .. } | Effect::AnswerOperator(_) => {}
         }
     }
 
     pub(super) fn report(&mut self, node: NodeId, input: Input<S::Message>) {
         let delay = 10 + self.rng.below(400);
         let member = self.nodes.get_mut(&node).expect("a member");
-        member.test.reported_at = (self.now + delay).max(member.test.reported_at + 1);
-        let (at, incarnation) = (member.test.reported_at - self.now, member.image.incarnation);
+        member.reported_at = (self.now + delay).max(member.reported_at + 1);
+        let (at, incarnation) = (member.reported_at - self.now, member.image.incarnation);
         self.after(at, Happening::Reports { node, incarnation, input: Box::new(input) });
     }
 
-    pub(super) fn report_convictions(&mut self, node: NodeId) {
-        if let Some(report) = self.nodes.get_mut(&node).expect("a member").convictions() {
-            self.report(node, report);
-        }
-    }
-
-    /// Honest replicas apply the same entries, in order.
-    fn check_applied(&mut self, node: NodeId, from: LogIndex, through: LogIndex) {
-        let applied = &mut self.nodes.get_mut(&node).expect("a member").applied;
-        if std::mem::replace(applied, from.previous()).next() != from {
-            self.contradictions.push(format!("{node} applied {from} out of order"));
-        }
-        if self.liars.contains(&node) {
-            return;
-        }
-        for entry in self.nodes[&node].image.entries(from, through) {
-            let seen = (entry.term, Hash256::of(&postcard::to_allocvec(entry).expect("an entry")));
-            self.ordered.entry(entry.index).or_insert((entry.client.0, entry.number.0));
-            if *self.applied.entry(entry.index).or_insert(seen) != seen {
+    fn apply(&mut self, node: NodeId, from: LogIndex, through: LogIndex) {
+        let is_honest = !self.liars.contains(&node);
+        let member = self.nodes.get_mut(&node).expect("a member");
+        let (mut results, known_liars) = (Vec::new(), member.machine.convicted().len());
+        let entries = member.image.entries(from, through).to_vec();
+        assert_eq!(entries.len() as u64, through.0 + 1 - from.0, "what is applied is durable");
+        for entry in entries {
+            let (client, number) = (entry.client, entry.number);
+            let bytes = postcard::to_allocvec(&*entry).expect("an entry");
+            let seen = (entry.term, Hash256::of(&bytes));
+            let known = if is_honest { *self.applied.entry(entry.index).or_insert(seen) } else { seen };
+            if is_honest {
+                self.ordered.entry(entry.index).or_insert((client.0, number.0));
+            }
+            if known != seen {
                 self.contradictions.push(format!("{node} applied something else at {}", entry.index));
             }
+            if entry.kind == EntryKind::Command {
+                let answer = member.machine.apply(entry.index, entry.log_time, client, number, &entry.payload);
+                results.push(Applied { index: entry.index, client, number, result: answer.encode() });
+            } else {
+                member.machine.advance(entry.log_time);
+            }
+        }
+        let convicted = member.machine.convicted().to_vec();
+        self.report(node, Input::Applied { through, results });
+        if convicted.len() > known_liars {
+            self.report(node, Input::Convicted(convicted));
         }
     }
 
@@ -144,16 +149,25 @@ impl<S: Subject> Cluster<S> {
     }
 
     fn sync_one(&mut self, node: NodeId) {
-        let Some((ticket, released)) = self.nodes.get_mut(&node).expect("a member").sync() else { return };
-        released.into_iter().for_each(|send| self.emit(node, send));
-        self.step(node, Input::Written(ticket));
+        let member = self.nodes.get_mut(&node).expect("a member");
+        let Some(write) = member.writes.pop_front() else { return };
+        member.image.apply(&write).expect("a write continues the log");
+        member.durable = write.ticket.sequence;
+        let durable = member.durable;
+        let (ready, waiting): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut member.waiting).into_iter().partition(|(_, _, ticket)| ticket.sequence <= durable);
+        member.waiting = waiting;
+        for (to, message, _) in ready {
+            self.leaves(node, to, message);
+        }
+        self.step(node, Input::Written(write.ticket));
     }
 
     pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
-        let Some(member) = self.nodes.get_mut(&to).filter(|node| !node.test.is_down) else { return };
+        let Some(member) = self.nodes.get_mut(&to).filter(|node| !node.is_down) else { return };
         let mut claims = Vec::new();
-        member.protocol.claims(from, &message, &mut claims);
-        match member.test.verified.get_or_insert_with(|| Verified::new(4_096)).check(&*self.verifier, &claims) {
+        member.replica.claims(from, &message, &mut claims);
+        match member.verified.check(&*self.verifier, &claims) {
             Ok(()) => self.step(to, Input::Receive { from, message }),
             Err(_) => self.step(to, Input::Forged { from }),
         }
@@ -166,7 +180,7 @@ impl<S: Subject> Cluster<S> {
         match happening {
             Happening::Arrives { from, to, message } => self.deliver(from, to, message),
             Happening::Synced { node, incarnation } => {
-                if self.nodes[&node].image.incarnation == incarnation && !self.nodes[&node].test.is_down {
+                if self.nodes[&node].image.incarnation == incarnation && !self.nodes[&node].is_down {
                     self.sync_one(node);
                 }
             }
@@ -177,7 +191,7 @@ impl<S: Subject> Cluster<S> {
             }
             Happening::Wakes { node } => {
                 let now = Mono(self.now);
-                if self.nodes[&node].protocol.next_deadline().is_some_and(|deadline| deadline <= now) {
+                if self.nodes[&node].replica.next_deadline().is_some_and(|deadline| deadline <= now) {
                     self.step(node, Input::DeadlineReached);
                 }
             }

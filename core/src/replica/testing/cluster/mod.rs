@@ -3,18 +3,15 @@
 
 mod clients;
 mod executor;
-mod runs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use clients::Asked;
-pub(crate) use runs::random_lies;
 
 use crate::crypto::{Hash256, Identity, Signer, Verified, Verifier};
 use crate::event::Event;
-use crate::executor::testing::Manual;
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::Membership;
@@ -23,8 +20,8 @@ use crate::protocols::pbft::{Config, Settings};
 use crate::replica::testing::{CLUSTER, TestKeys, TestRing, TestSigner};
 use crate::rng::Rng;
 use crate::rules::{Rule, Rules as _, Switches};
-use crate::storage::DiskImage;
-use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Wall};
+use crate::storage::{DiskImage, Write};
+use crate::types::{ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, Now, Span, Term, Ticket, Wall};
 
 /// What is under test.
 pub(crate) trait Subject: Protocol<Event: Into<Event>> {
@@ -40,12 +37,16 @@ pub(crate) trait Subject: Protocol<Event: Into<Event>> {
 /// What changes a message on its way, or has it lost, or makes several of it.
 pub(crate) type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
-pub(crate) type Node<S> = Manual<S, Sessions<KeyValue>, Tracked>;
-
-#[derive(Default)]
-pub(crate) struct Tracked {
+pub(crate) struct Node<S: Subject> {
+    pub(crate) replica: S,
+    pub(crate) image: DiskImage<S::Hard>,
+    pub(crate) machine: Sessions<KeyValue>,
+    pub(crate) writes: VecDeque<Write<S::Hard>>,
+    durable: u64,
+    waiting: Vec<(NodeId, S::Message, Ticket)>,
+    pub(crate) broken: Option<&'static str>,
     pub(crate) events: Vec<Event>,
-    verified: Option<Verified>,
+    verified: Verified,
     reported_at: u64,
     pub(crate) is_down: bool,
     pub(crate) skew: u64,
@@ -181,14 +182,37 @@ impl<S: Subject> Cluster<S> {
         cluster
     }
 
-    pub(crate) fn start(&mut self, node: NodeId, image: DiskImage<S::Hard>) {
+    pub(crate) fn start(&mut self, node: NodeId, mut image: DiskImage<S::Hard>) {
+        image.incarnation = Incarnation(image.incarnation.0 + 1);
         let skew = self.rng.below(50_000);
+        let replica = S::recover(&self.config, node, &image, 7, self.clock(skew));
         // Clients here open a session and use it in one request, before they can know its name.
-        let machine = Sessions::<KeyValue>::default().taking_any_session();
-        let mut fresh = Node::start(&self.config, node, image, machine, 7, self.clock(skew));
-        fresh.test.skew = skew;
+        let mut machine = Sessions::<KeyValue>::default().taking_any_session();
+        if let Some(snapshot) = &image.snapshot {
+            machine.restore(&snapshot.data).expect("a state");
+        }
+        let (writes, waiting, events) = (VecDeque::new(), Vec::new(), Vec::new());
+        let (durable, broken, reported_at, is_down) = (0, None, 0, false);
+        let verified = Verified::new(4_096);
+        let fresh = Node {
+            replica,
+            image,
+            machine,
+            writes,
+            durable,
+            waiting,
+            broken,
+            events,
+            verified,
+            reported_at,
+            is_down,
+            skew,
+        };
+        let convicted = fresh.machine.convicted().to_vec();
         self.nodes.insert(node, fresh);
-        self.report_convictions(node);
+        if !convicted.is_empty() {
+            self.report(node, Input::Convicted(convicted));
+        }
         self.plan_wake(node);
     }
 
@@ -206,7 +230,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     fn plan_wake(&mut self, node: NodeId) {
-        if let Some(deadline) = self.nodes[&node].protocol.next_deadline() {
+        if let Some(deadline) = self.nodes[&node].replica.next_deadline() {
             self.after(deadline.0.saturating_sub(self.now).max(1), Happening::Wakes { node });
         }
     }
@@ -215,8 +239,14 @@ impl<S: Subject> Cluster<S> {
     pub(crate) fn crash(&mut self, node: u32) {
         let survive = self.rng.below(3);
         let member = self.nodes.get_mut(&n(node)).expect("a member");
-        member.crash(survive);
-        member.test.is_down = true;
+        for _ in 0..survive {
+            if let Some(write) = member.writes.pop_front() {
+                member.image.apply(&write).expect("a write continues the log");
+            }
+        }
+        member.writes.clear();
+        member.waiting.clear();
+        member.is_down = true;
     }
 
     /// Crashes a node: nothing that is not synced survives.
@@ -226,7 +256,7 @@ impl<S: Subject> Cluster<S> {
     }
 
     pub(crate) fn restart(&mut self, node: u32) {
-        if !self.node(node).test.is_down {
+        if !self.node(node).is_down {
             self.crash(node);
         }
         let image = self.nodes[&n(node)].image.clone();
@@ -270,7 +300,7 @@ impl<S: Subject> Cluster<S> {
 
     /// All honest replicas that are up have the same state.
     pub(crate) fn states(&self) -> BTreeSet<Digest> {
-        let honest = self.nodes.iter().filter(|(node, member)| !member.test.is_down && !self.liars.contains(node));
+        let honest = self.nodes.iter().filter(|(node, member)| !member.is_down && !self.liars.contains(node));
         honest.map(|(_, member)| member.machine.digest()).collect()
     }
 
@@ -301,7 +331,7 @@ impl<S: Subject> Cluster<S> {
                 }
                 5 => {
                     let node = 1 + self.rng.below(nodes) as u32;
-                    if !self.node(node).test.is_down {
+                    if !self.node(node).is_down {
                         let delay = self.rng.below(1_500_000);
                         self.restart_later(node, delay);
                     }
@@ -325,7 +355,7 @@ impl<S: Subject> Cluster<S> {
         self.network = CALM;
         self.cut.clear();
         for node in self.settings.voters.clone() {
-            if self.node(node.0).test.is_down {
+            if self.node(node.0).is_down {
                 self.restart(node.0);
             }
         }

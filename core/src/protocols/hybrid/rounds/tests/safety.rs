@@ -152,7 +152,7 @@ fn one_round_of_acknowledgements_loses_what_it_has_committed() {
         cluster.run(10);
         cut_off(&mut cluster, 2);
         cluster.ask_at(&[3, 4].map(n), 1, &[1]);
-        cluster.run_until(4_000, |cluster| cluster.node(3).protocol.term() == Term(2));
+        cluster.run_until(4_000, |cluster| cluster.node(3).replica.term() == Term(2));
         cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
         cluster.run(20);
         let second = heard.0.borrow().iter().find_map(|(from, message)| match message {
@@ -303,7 +303,7 @@ fn what_a_leader_says_to_itself_is_durable() {
         cluster.slow = [n(1)].into();
         cluster.ask(1, &[1]);
         cluster.run(40);
-        let committed = cluster.node(1).protocol.committed();
+        let committed = cluster.node(1).replica.committed();
         cluster.slow.clear();
         cluster.run(20_000);
         assert!(cluster.all_done(), "the disk has it in the end");
@@ -323,7 +323,7 @@ fn a_vote_is_durable_before_it_leaves() {
         cluster.cut.extend([(n(2), n(3)), (n(2), n(4))]);
         cluster.slow = [3, 4].map(n).into();
         cluster.ask_at(&[3, 4].map(n), 1, &[1]);
-        cluster.run_until(600, |cluster| cluster.node(2).protocol.term() == Term(1));
+        cluster.run_until(600, |cluster| cluster.node(2).replica.term() == Term(1));
         cluster.run(20);
         cluster.slow.clear();
         for node in [3, 4] {
@@ -420,7 +420,7 @@ fn a_flood_of_words_takes_no_memory() {
         }
         cluster.run(1);
     }
-    let replica = &cluster.node(1).protocol;
+    let replica = &cluster.node(1).replica;
     assert!(replica.tally.len() <= 4 * 12 && replica.ballots.len() <= 8 && replica.chain.held() == 0);
     cluster.ask(1, &[1]);
     assert!(cluster.run_until(100, Cluster::all_done));

@@ -19,7 +19,7 @@ use crate::types::{Mono, NodeId, Now, Sequence, Wall};
 fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<ChainLink>> {
     let held = |member: &crate::replica::testing::cluster::Node<
         crate::protocols::hybrid::rounds::Rounds<crate::rules::Switches>,
-    >| member.protocol.chain.all().cloned().collect::<Vec<_>>();
+    >| member.replica.chain.all().cloned().collect::<Vec<_>>();
     cluster.nodes.values().flat_map(held).map(|link| (link.hash(), link)).collect()
 }
 
@@ -35,7 +35,7 @@ fn holds(links: &BTreeMap<Hash256, Arc<ChainLink>>, end: Option<(Sequence, Hash2
 
 fn stop(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
     let now = Now { mono: Mono(cluster.now), wall: Wall(cluster.now) };
-    let replica = &mut cluster.nodes.get_mut(&node).expect("a member").protocol;
+    let replica = &mut cluster.nodes.get_mut(&node).expect("a member").replica;
     let mut out = Effects::listening();
     replica.stop(now, &mut out);
     let statement = replica.statement();
@@ -46,7 +46,7 @@ fn stop(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
 /// What the honest have executed of this instance: all of it has commit certificates.
 fn executed(cluster: &Cluster) -> Vec<(Sequence, Hash256)> {
     let honest = cluster.nodes.iter().filter(|(node, _)| !cluster.liars.contains(node));
-    let ends = honest.map(|(_, member)| &member.protocol);
+    let ends = honest.map(|(_, member)| &member.replica);
     let end = |replica: &crate::protocols::hybrid::rounds::Rounds<crate::rules::Switches>| {
         Some((replica.committed, replica.chain.hash_at(replica.committed)?))
     };
@@ -143,8 +143,8 @@ fn nor_does_it_after_a_restart() {
     [2, 3, 4].iter().for_each(|node| cluster.restart(*node));
     cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(5_000);
-    assert!((1..=4).all(|node| cluster.node(node).protocol.committed() == Sequence(0)));
-    assert!((2..=4).all(|node| cluster.node(node).protocol.has_stopped()));
+    assert!((1..=4).all(|node| cluster.node(node).replica.committed() == Sequence(0)));
+    assert!((2..=4).all(|node| cluster.node(node).replica.has_stopped()));
     let acknowledged = |from: u32| cluster.said.keys().any(|(node, about)| *node == n(from) && about[0] < 3);
     assert!((2..=4).all(|node| !acknowledged(node)));
 }
