@@ -49,7 +49,7 @@ pub fn share(model: &Model, on: &Callback<Action>) -> Html {
                 else { <form onsubmit={submit}>
                     <label for="note">{ words::NOTE }</label>
                     <textarea id="note" data-testid="note" rows="3" maxlength={MAX_NOTE.to_string()} placeholder={words::NOTE_EXAMPLE} defaultvalue={note.to_owned()} />
-                    <label class="tick"><input type="checkbox" id="in-lecture" data-testid="in-lecture" checked={lecture} />{ words::LECTURE }</label>
+                    <label class="tick"><input type="checkbox" id="in-lecture" data-testid="in-lecture" ~defaultChecked={lecture} />{ words::LECTURE }</label>
                     <button class="primary" type="submit" data-testid="copy-link">{ glyph(Icon::Link) }{ words::COPY }</button>
                     <button type="button" data-testid="save-trace" onclick={save}>{ words::SAVE }</button>
                     <button type="button" data-testid="embed" onclick={embed}>{ words::EMBED }</button>

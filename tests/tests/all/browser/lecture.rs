@@ -110,6 +110,8 @@ fn a_teachers_note_comes_with_the_link_as_plain_text_and_in_lecture_mode() {
         page.click("share").await;
         page.write("note", NOTE).await;
         page.click("in-lecture").await;
+        page.resize((1281, 720)).await; // Rendering again must not clear the tick.
+        page.resize((1280, 720)).await;
         page.screenshot("share-dialog").await;
         page.click("copy-link").await;
         page.until("the link is there", |seen| seen.notices.iter().any(|notice| !notice.bad)).await;
