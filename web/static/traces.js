@@ -17,4 +17,8 @@ const ask = async question => {
 };
 
 export const read = text => ask(traces => traces.read(text));
-export const write = (...run) => ask(traces => traces.write(...run));
+export const write = (protocol, name, scenario, records) => {
+  // `records` is a view of the page's memory. It becomes invalid if that memory grows while the module loads.
+  const copy = records.slice();
+  return ask(traces => traces.write(protocol, name, scenario, copy));
+};

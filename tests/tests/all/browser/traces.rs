@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::open_at;
-use super::page::{GLANCE, PATIENCE, Page};
+use super::page::{GLANCE, Notice, PATIENCE, Page};
 use super::process::target;
 use super::{Look, browse};
 
@@ -26,7 +26,9 @@ async fn save(page: &Page, name: &str) -> String {
     page.devtools("Browser.setDownloadBehavior", allow).await;
     page.click("share").await;
     page.click("save-trace").await;
-    page.until("it is saved", |seen| seen.notices.iter().any(|notice| notice.text.contains(name))).await;
+    let ended = |notice: &Notice| notice.bad || notice.text.contains(name);
+    let seen = page.until("it is saved", |seen| seen.notices.iter().any(ended)).await;
+    assert!(seen.notices.iter().all(|notice| !notice.bad), "{:?}", seen.notices);
     let file = folder.join(name);
     let arrives = async {
         while !file.is_file() {
@@ -97,6 +99,21 @@ fn a_live_run_is_saved_as_no_link_can_hold_it() {
         page.press(fantoccini::key::Key::End.into()).await;
         page.until("the cluster as it was", |seen| seen.nodes.len() == 3 && seen.leader().is_some()).await;
         page.screenshot("wide-dark-live-trace").await;
+    });
+}
+
+#[test]
+fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
+    browse(Look::WIDE, async |page, server| {
+        page.open(&server.page).await;
+        page.read::<()>(
+            "return import('./quorumscope_web.js').then(glue => glue.default()).then(({ memory }) => {
+                const original = fetch;
+                window.fetch = (...request) => (memory.grow(0), original(...request));
+            })",
+        )
+        .await;
+        save(page, "leader-election.qs-trace").await;
     });
 }
 
