@@ -51,6 +51,18 @@ pub enum ProposeError {
     /// Refused: the same client has a request of the same number waiting here.
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
+    /// Refused: the disk is nearly full.
+    #[error("the disk is nearly full; delete keys or free space")]
+    DiskFull,
+    /// Refused: the session has expired or never existed. An earlier attempt may have happened.
+    #[error("the session is not open; open a new one")]
+    NoSession,
+    /// Refused: the client has acknowledged this number, so its result is gone.
+    #[error("this request number is acknowledged or precedes the session; use a higher one")]
+    Forgotten,
+    /// Refused: the session holds too many results.
+    #[error("the session holds too many results; acknowledge some")]
+    Unacknowledged,
     /// It was appended, and then the node led no more: it may still happen.
     #[error("the node lost its leadership before the command was committed: it may still happen")]
     LeadershipLost,
@@ -71,6 +83,7 @@ impl ProposeError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
+            Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }
     }
