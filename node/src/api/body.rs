@@ -1,0 +1,139 @@
+//! Request and response bodies, and the bound on their memory.
+//!
+//! A small body counts as part of its connection. Larger ones share a budget, so large uploads cannot delay small
+//! requests. A request is charged for the bytes that have arrived, not for the length that it claims.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Either, Full};
+use hyper::StatusCode;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use serde::de::DeserializeOwned;
+
+use super::Api;
+use super::problem::Problem;
+
+/// A complete answer, or an event stream.
+pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
+
+/// Bodies up to this size bypass the budget.
+pub(super) const SMALL_BYTES: usize = 8 << 10;
+
+pub(super) const JSON: &str = "application/json";
+
+/// Memory that large bodies share.
+pub(super) struct Budget {
+    used: Arc<AtomicUsize>,
+    limit: usize,
+}
+
+/// A part of a budget. Dropping it returns the bytes.
+#[derive(Default)]
+pub(super) struct Charge(Option<(Arc<AtomicUsize>, usize)>);
+
+/// Bytes that keep `T` alive until the connection has written them.
+struct Guarded<B, T>(B, #[expect(dead_code, reason = "only dropped")] T);
+
+impl Budget {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { used: Arc::default(), limit }
+    }
+
+    /// Charges `bytes`, or refuses if they do not fit.
+    pub(super) fn take(&self, bytes: usize) -> Result<Charge, Problem> {
+        if bytes > SMALL_BYTES && self.used.load(Relaxed) + bytes > self.limit {
+            return Err(Problem::busy("too many large bodies are in transit; try again later"));
+        }
+        Ok(self.overdraw(bytes))
+    }
+
+    /// Charges `bytes` even beyond the limit: the answer to a write that has happened cannot be refused.
+    pub(super) fn overdraw(&self, bytes: usize) -> Charge {
+        Charge((bytes > SMALL_BYTES).then(|| {
+            self.used.fetch_add(bytes, Relaxed);
+            (self.used.clone(), bytes)
+        }))
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        if let Some((used, bytes)) = &self.0 {
+            used.fetch_sub(*bytes, Relaxed);
+        }
+    }
+}
+
+impl<B: AsRef<[u8]>, T> AsRef<[u8]> for Guarded<B, T> {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_ref()
+    }
+}
+
+/// Drops `guard` when the last copy of the bytes is gone.
+pub(super) fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(Guarded(bytes, guard))
+}
+
+impl Api {
+    /// Reads a body of at most `limit` bytes. Keep the charge as long as the bytes.
+    pub(super) async fn read(
+        &self,
+        mut body: Incoming,
+        limit: usize,
+        budget: &Budget,
+    ) -> Result<(Vec<u8>, Charge), Problem> {
+        if body.size_hint().lower() > limit as u64 {
+            return Err(Problem::too_large("this body", limit));
+        }
+        let reading = async {
+            let (mut bytes, mut charge) = (Vec::new(), Charge::default());
+            while !body.is_end_stream()
+                && let Some(frame) = body.frame().await
+            {
+                let frame = frame.map_err(|_| Problem::malformed("the body is incomplete or its chunks are invalid"))?;
+                let Some(data) = frame.data_ref() else { continue };
+                if bytes.len() + data.len() > limit {
+                    return Err(Problem::too_large("this body", limit));
+                }
+                bytes.extend_from_slice(data);
+                drop(charge);
+                charge = budget.take(bytes.capacity())?;
+            }
+            Ok((bytes, charge))
+        };
+        let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "the body did not arrive in time");
+        tokio::time::timeout(self.limits.stall, reading).await.map_err(late)?
+    }
+
+    /// Reads a small JSON body. `shape` shows the client a valid one.
+    pub(super) async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
+        parse(&self.read(body, SMALL_BYTES, &self.bodies).await?.0, shape)
+    }
+}
+
+/// Parses a JSON object. Serde's own message could repeat a value, so the error gives only the position.
+pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
+    // Serde would also fill a struct from an array.
+    if !bytes.trim_ascii_start().starts_with(b"{") {
+        return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
+    }
+    serde_json::from_slice(bytes).map_err(|error| {
+        Problem::malformed(format!("the body is invalid at line {}, column {}; send {shape}", error.line(), error.column()))
+    })
+}
+
+pub(super) fn full(content_type: &'static str, bytes: Bytes) -> Response {
+    let mut response = Response::new(Either::Left(Full::new(bytes)));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+pub(super) fn json(value: &serde_json::Value) -> Response {
+    full(JSON, value.to_string().into())
+}

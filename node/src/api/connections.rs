@@ -1,0 +1,262 @@
+//! Accepts connections and closes those that stall.
+//!
+//! A connection has no timer of its own, because that would cost each request. It notes its phase, and one sweep ages
+//! all connections. When the table is full, connections that never showed a credential go first, oldest first. Idle
+//! connections therefore cannot lock out a client.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering::Relaxed};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{self, AbortHandle, JoinSet};
+use tokio::time::MissedTickBehavior;
+use tokio_rustls::TlsAcceptor;
+
+use super::{Api, Limits};
+
+/// The largest request head, and the largest single read.
+const BUFFER_BYTES: usize = 32 << 10;
+
+/// The stall timeout is this many sweeps.
+const STALL_SWEEPS: u32 = 10;
+
+/// Closing a socket with unread input resets it, and the client loses the answer. So the node reads on this long.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// The pause after a failed `accept`, in which closed connections return their descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// The connection is new, or a part of a request head has arrived.
+const HEAD: u8 = 0;
+/// A handler runs, under its own timeouts.
+const WORKING: u8 = 1;
+/// The last request is answered.
+const IDLE: u8 = 2;
+
+/// What the sweep knows of one connection.
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    phase: AtomicU8,
+    /// Sweeps since the phase began.
+    age: AtomicU32,
+    /// One more than the sweeps since a write blocked, or 0.
+    blocked: AtomicU32,
+    trusted: AtomicBool,
+}
+
+impl Activity {
+    /// Notes that the client has shown a valid token or signature.
+    pub(super) fn trust(&self) {
+        self.trusted.store(true, Relaxed);
+    }
+
+    fn enter(&self, phase: u8) {
+        self.phase.store(phase, Relaxed);
+        self.age.store(0, Relaxed);
+    }
+
+    /// Counts one sweep. Returns whether the connection has run out of time.
+    fn grow_older(&self, idle_sweeps: u32) -> bool {
+        let age = self.age.fetch_add(1, Relaxed);
+        let stalled = self.blocked.load(Relaxed) > 0 && self.blocked.fetch_add(1, Relaxed) > STALL_SWEEPS;
+        let phase = self.phase.load(Relaxed);
+        stalled || (phase == HEAD && age >= STALL_SWEEPS) || (phase == IDLE && age >= idle_sweeps)
+    }
+}
+
+/// How many of the `wanted` connections leave enough descriptors for the log and the peers.
+pub(super) fn allowed(wanted: usize) -> usize {
+    #[cfg(unix)]
+    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        return wanted.min(usize::try_from(files.saturating_sub(256).max(files / 2)).unwrap_or(wanted));
+    }
+    wanted
+}
+
+struct Open {
+    serial: u64,
+    activity: Arc<Activity>,
+    task: AbortHandle,
+}
+
+#[derive(Default)]
+struct Table(HashMap<task::Id, Open>);
+
+impl Table {
+    fn sweep(&mut self, limits: &Limits) {
+        let idle_sweeps = (limits.idle.div_duration_f32(limits.stall) * STALL_SWEEPS as f32) as u32;
+        for (_, open) in self.0.extract_if(|_, open| open.activity.grow_older(idle_sweeps)) {
+            open.task.abort();
+        }
+    }
+
+    /// Closes up to a sixteenth of the connections, so that a flood pays for one scan with many accepts. It closes a
+    /// client with a credential only if that one is idle and no other connection is left to close.
+    fn make_room(&mut self) {
+        let choose = |trusted: bool| -> Vec<_> {
+            let may_go = |activity: &Activity| {
+                activity.trusted.load(Relaxed) == trusted && !(trusted && activity.phase.load(Relaxed) == WORKING)
+            };
+            let chosen = self.0.iter().filter(|(_, open)| may_go(&open.activity));
+            chosen.map(|(id, open)| (Reverse(open.activity.age.load(Relaxed)), open.serial, *id)).collect()
+        };
+        let mut chosen = Some(choose(false)).filter(|chosen| !chosen.is_empty()).unwrap_or_else(|| choose(true));
+        chosen.sort_unstable_by_key(|&(age, serial, _)| (age, serial));
+        // The younger half stays: those may be clients whose first request is on its way.
+        chosen.truncate(self.0.len().div_ceil(16).min(chosen.len().div_ceil(2)));
+        for open in chosen.iter().filter_map(|(_, _, id)| self.0.remove(id)) {
+            open.task.abort();
+        }
+    }
+}
+
+pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, api: Arc<Api>) -> Infallible {
+    let (mut tasks, mut table, mut serial) = (JoinSet::new(), Table::default(), 0);
+    let mut sweeps = tokio::time::interval(api.limits.stall / STALL_SWEEPS);
+    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut failure = None;
+    loop {
+        tokio::select! {
+            biased;
+            Some(ended) = tasks.join_next_with_id() => {
+                table.0.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
+            }
+            _ = sweeps.tick() => {
+                table.sweep(&api.limits);
+                if let Some(error) = failure.take() {
+                    tracing::warn!(%error, "the API cannot accept a connection; check the limit on open files");
+                }
+            }
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => {
+                    if table.0.len() >= api.limits.connections {
+                        table.make_room();
+                        // Lets the closed connections return their descriptors.
+                        task::yield_now().await;
+                    }
+                    if table.0.len() < api.limits.connections {
+                        let activity = Arc::new(Activity::default());
+                        let task = tasks.spawn(connect(stream, tls.clone(), api.clone(), activity.clone()));
+                        serial += 1;
+                        table.0.insert(task.id(), Open { serial, activity, task });
+                    }
+                }
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) => {
+                    failure = Some(error);
+                    table.make_room();
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+}
+
+async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<Api>, activity: Arc<Activity>) {
+    // A silent connection gets no buffers: they are allocated behind the boxes.
+    if stream.set_nodelay(true).is_err() || stream.readable().await.is_err() {
+        return;
+    }
+    let Some(tls) = tls else { return Box::pin(converse(stream, &api, &activity)).await };
+    if let Ok(stream) = Box::pin(tls.accept(stream)).await {
+        Box::pin(converse(stream, &api, &activity)).await;
+    }
+}
+
+async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Arc<Api>, activity: &Activity) {
+    let service = service_fn(|request| async {
+        activity.enter(WORKING);
+        let response = super::route::answer(api, activity, request).await;
+        activity.enter(IDLE);
+        Ok::<_, Infallible>(response)
+    });
+    let watched = TokioIo::new(Watched { stream: &mut stream, activity });
+    let mut http = http1::Builder::new();
+    // One `writev` sends head and body, and hyper keeps no copy of a large body.
+    http.writev(true).max_buf_size(BUFFER_BYTES).header_read_timeout(None);
+    // An error here is the client's: a reset, or a head that hyper has already refused.
+    drop(http.serve_connection(watched, service).await);
+    let mut unread = vec![0; 4 << 10];
+    let drain = async { while matches!(stream.read(&mut unread).await, Ok(1..)) {} };
+    drop(tokio::time::timeout(LINGER, drain).await);
+}
+
+/// A stream that reports its progress to the sweep.
+struct Watched<'a, S> {
+    stream: &'a mut S,
+    activity: &'a Activity,
+}
+
+impl<S> Watched<'_, S> {
+    fn note_blocked<T>(&self, poll: Poll<T>) -> Poll<T> {
+        if poll.is_pending() {
+            self.activity.blocked.fetch_max(1, Relaxed);
+        }
+        poll
+    }
+
+    fn note_write<T>(&self, poll: Poll<T>) -> Poll<T> {
+        if poll.is_ready() {
+            self.activity.blocked.store(0, Relaxed);
+            if self.activity.phase.load(Relaxed) == IDLE {
+                self.activity.enter(IDLE);
+            }
+        }
+        self.note_blocked(poll)
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Watched<'_, S> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let poll = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if poll.is_ready() && self.activity.phase.load(Relaxed) == IDLE {
+            self.activity.enter(HEAD);
+        }
+        poll
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<'_, S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.note_write(poll)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.note_write(poll)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // Hyper flushes only after it has written everything, so a finished flush ends the wait.
+        let poll = Pin::new(&mut self.stream).poll_flush(cx);
+        if poll.is_ready() {
+            self.activity.blocked.store(0, Relaxed);
+        }
+        self.note_blocked(poll)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let poll = Pin::new(&mut self.stream).poll_shutdown(cx);
+        self.note_blocked(poll)
+    }
+}

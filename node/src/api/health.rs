@@ -1,0 +1,144 @@
+//! `/health` and `/ready`.
+//!
+//! Each of the four checks is a function of one reading, and the worst of them is the node's health. No check sends a
+//! message or writes to the disk. docs/monitoring.md lists the thresholds.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use quorumscope_core::protocols::hybrid::threat::Level;
+use quorumscope_core::quorum;
+use quorumscope_core::types::NodeId;
+use serde::Serialize;
+use serde_json::json;
+
+use super::body::{self, Response};
+use super::problem::Problem;
+use super::{Api, status};
+use crate::observed::Observed;
+
+/// A node that lags by more entries is behind. A healthy one lags by a few batches at most.
+const MAX_LAG: u64 = 10_000;
+
+/// A write that waits this long marks a slow disk.
+const SLOW_DISK: Duration = Duration::from_secs(1);
+
+/// A write that waits this long marks a hanging disk.
+const HANGING_DISK: Duration = Duration::from_secs(5);
+
+const LOW_SPACE_BYTES: u64 = 1 << 30;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Health {
+    Healthy,
+    Warning,
+    Critical,
+}
+
+#[derive(Serialize)]
+struct Check {
+    status: Health,
+    detail: String,
+}
+
+impl Health {
+    fn because(self, detail: impl Into<String>) -> Check {
+        Check { status: self, detail: detail.into() }
+    }
+}
+
+impl Api {
+    pub(super) async fn health(&self) -> Response {
+        let checks = match self.observe().await {
+            Ok(now) => [self.consensus(&now), replication(&now), self.connectivity(&now), self.capacity(&now)],
+            Err(_) => [(); 4].map(|()| Health::Critical.because("the node does not answer")),
+        };
+        let worst = checks.iter().map(|check| check.status).max();
+        let [consensus, replication, connectivity, capacity] = checks;
+        let checks =
+            json!({ "consensus": consensus, "replication": replication, "connectivity": connectivity, "capacity": capacity });
+        let mut response = body::json(&json!({ "status": worst, "checks": checks }));
+        if worst == Some(Health::Critical) {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        response
+    }
+
+    /// A full disk leaves a node ready: it still serves reads and deletes.
+    pub(super) async fn ready(&self) -> Result<Response, Problem> {
+        let now = self.observe().await?;
+        let mut checks = [self.consensus(&now), self.connectivity(&now)].into_iter();
+        match checks.find(|check| check.status == Health::Critical) {
+            Some(check) => Err(Problem::unavailable("not-ready", check.detail)),
+            None if apply_lag(&now) > MAX_LAG => Err(Problem::unavailable("not-ready", replication(&now).detail)),
+            None => Ok(body::json(&json!({ "ready": true }))),
+        }
+    }
+
+    fn consensus(&self, now: &Observed) -> Check {
+        match now.status.leader {
+            _ if now.broken.is_some() => Health::Critical.because("the node has stopped; its log says why"),
+            _ if !now.members.contains(self.context.config.node.id) => {
+                Health::Critical.because("the node is not a member of the cluster")
+            }
+            None => Health::Critical.because("the node knows no leader"),
+            Some(_) if status::threat(now) >= Level::Medium => {
+                Health::Warning.because("a replica misbehaves; see /bft/status")
+            }
+            Some(leader) => Health::Healthy.because(format!("{leader} leads")),
+        }
+    }
+
+    fn connectivity(&self, now: &Observed) -> Check {
+        let (config, peers) = (&self.context.config, self.context.peers.list());
+        let reaches =
+            |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
+        let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
+        let has_quorum = |voters: &[NodeId]| {
+            voters.is_empty() || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
+        };
+        let missing: Vec<_> = now.members.members().filter(|node| !reaches(node)).collect();
+        let missing = status::names(&missing).join(", ");
+        if !has_quorum(&now.members.voters) || !has_quorum(&now.members.outgoing) {
+            Health::Critical.because(format!("the node reaches no quorum; not connected: {missing}"))
+        } else if missing.is_empty() {
+            Health::Healthy.because("all members are connected")
+        } else {
+            Health::Warning.because(format!("not connected: {missing}"))
+        }
+    }
+
+    fn capacity(&self, now: &Observed) -> Check {
+        let free_bytes = self.context.disk.usage().free_bytes;
+        let waiting = |health: Health| health.because(format!("a write has waited {} ms", now.disk_wait.as_millis()));
+        let free = |health: Health| health.because(format!("{} MiB are free", free_bytes >> 20));
+        match now.disk_wait {
+            _ if !self.context.disk.has_room() => Health::Critical.because("the disk is nearly full; sets are refused"),
+            wait if wait >= HANGING_DISK => waiting(Health::Critical),
+            wait if wait >= SLOW_DISK => waiting(Health::Warning),
+            _ if free_bytes < LOW_SPACE_BYTES => free(Health::Warning),
+            _ => free(Health::Healthy),
+        }
+    }
+}
+
+/// Only a leader knows its followers. It is critical if its own log runs far ahead of the commit index.
+fn replication(now: &Observed) -> Check {
+    let status = &now.status;
+    let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
+    let lags = status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
+    if uncommitted > MAX_LAG {
+        Health::Critical.because(format!("{uncommitted} entries are not committed"))
+    } else if apply_lag(now) > MAX_LAG {
+        Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now)))
+    } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {
+        Health::Warning.because(format!("{node} lacks {lag} entries"))
+    } else {
+        Health::Healthy.because(format!("applied through index {}", status.applied))
+    }
+}
+
+fn apply_lag(now: &Observed) -> u64 {
+    now.status.commit.0.saturating_sub(now.status.applied.0)
+}

@@ -1,0 +1,14 @@
+//! Metrics, spans and logs.
+//!
+//! `metrics` has the one table that feeds both `/metrics` and OTLP. `otlp` sends to a collector, and `logs` writes JSON
+//! lines. docs/monitoring.md explains them to operators.
+
+mod logs;
+mod metrics;
+mod otlp;
+
+pub use logs::init_logs;
+#[cfg(test)]
+pub(crate) use logs::JsonLines;
+pub(crate) use metrics::Meter;
+pub use otlp::export;
