@@ -20,14 +20,18 @@
 
 mod client;
 mod clock;
+pub mod config;
 mod entropy;
 mod executor;
 mod hooks;
 mod host;
+pub mod keys;
 mod link;
 mod node;
 mod propose;
 mod store;
+pub mod tls;
+pub mod token;
 mod writer;
 
 pub use clock::{Clock, unix_now_us};

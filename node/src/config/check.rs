@@ -1,0 +1,81 @@
+//! Which settings contradict each other?
+
+use std::time::Duration;
+
+use super::{NodeConfig, Role};
+
+/// A key such as `cluster.member.2.id`, and what is wrong with its value.
+type Mistake = (String, String);
+
+/// A longer delay would keep more messages in flight than a peer's queue holds.
+pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
+
+/// The hello carries the zone, and has a bounded size.
+pub(crate) const MAX_ZONE_BYTES: usize = 64;
+
+pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
+    members(config)?;
+    identity(config)?;
+    numbers(config)
+}
+
+fn require(holds: bool, key: &str, problem: impl Into<String>) -> Result<(), Mistake> {
+    if holds { Ok(()) } else { Err((key.to_owned(), problem.into())) }
+}
+
+fn members(config: &NodeConfig) -> Result<(), Mistake> {
+    let members = &config.cluster.members;
+    for (index, member) in members.iter().enumerate() {
+        let key = |name| format!("cluster.member.{index}.{name}");
+        for earlier in members.iter().take(index) {
+            let (one, other) = (member.id, earlier.id);
+            require(one != other, &key("id"), format!("{one} is listed twice; give each member its own id"))?;
+            let problem = format!("{one} has the key of {other}; give each member its own key");
+            require(member.key != earlier.key, &key("key"), problem)?;
+        }
+        let short = member.zone.as_ref().is_none_or(|zone| zone.len() <= MAX_ZONE_BYTES);
+        require(short, &key("zone"), format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"))?;
+    }
+    let voters = config.cluster.with_role(Role::Voter);
+    require(!voters.is_empty(), "cluster.member", "no member votes; set role = \"voter\" for the first voters")?;
+    let signers = &config.federation.security.signers;
+    for (index, signer) in signers.iter().enumerate() {
+        let new = signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
+        let problem = "this signer repeats a subject or a key; give each signer its own";
+        require(new, &format!("federation.security.signers.{index}"), problem)?;
+    }
+    Ok(())
+}
+
+fn identity(config: &NodeConfig) -> Result<(), Mistake> {
+    let node = &config.node;
+    let Some(own) = config.cluster.member(node.id) else {
+        return require(false, "node.id", format!("{} is not a member; add a [[cluster.member]] for it", node.id));
+    };
+    let problem =
+        format!("{} is not the key that [cluster] lists for {}; use its own", node.key_file.display(), node.id);
+    require(config.secret.public() == own.key, "node.key_file", problem)?;
+    let apart = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
+    require(apart, "node.listen_api", "listen_api equals listen_peer; give each its own port")
+}
+
+fn numbers(config: &NodeConfig) -> Result<(), Mistake> {
+    let (node, consensus) = (&config.node, &config.consensus);
+    let zeros = [
+        ("node.max_format", node.max_format == Some(0)),
+        ("node.segment_bytes", node.segment_bytes == Some(0)),
+        ("consensus.election_timeout", consensus.election_timeout == Some(Duration::ZERO)),
+        ("consensus.heartbeat", consensus.heartbeat == Some(Duration::ZERO)),
+        ("consensus.request_timeout", consensus.request_timeout == Some(Duration::ZERO)),
+        ("consensus.snapshot_threshold", consensus.snapshot_threshold == Some(0)),
+        ("consensus.snapshot_bytes", consensus.snapshot_bytes == Some(0)),
+        ("telemetry.sample_one_in", config.telemetry.sample_one_in == Some(0)),
+    ];
+    for (key, zero) in zeros {
+        require(!zero, key, format!("{key} is zero; raise it, or remove it to get the default"))?;
+    }
+    let timely = consensus.heartbeat.zip(consensus.election_timeout).is_none_or(|(beat, timeout)| beat < timeout);
+    require(timely, "consensus.heartbeat", "heartbeat is not below election_timeout; use a third of it or less")?;
+    let short = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
+    require(short, "node.emulated_latency", "emulated_latency is too long; write at most 1s")
+}

@@ -1,0 +1,146 @@
+//! How do a file and the environment become a struct, and where is a mistake?
+//!
+//! An override replaces a value in the parsed table before serde sees it, so both sources pass the same checks. Its
+//! span lies beyond the end of the text, which tells an error to name the variable and not a line.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::de::DeserializeOwned;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer};
+
+use super::ConfigError;
+
+/// The sections that take overrides.
+const SECTIONS: [&str; 7] =
+    ["cluster", "node", "consensus", "federation.tls", "federation.security", "telemetry", "relay"];
+
+/// The keys whose overrides are TOML values. All other overrides are plain text.
+const NOT_TEXT: [&str; 9] = [
+    "allow_faults",
+    "api",
+    "max_format",
+    "member",
+    "sample_one_in",
+    "segment_bytes",
+    "signers",
+    "snapshot_bytes",
+    "snapshot_threshold",
+];
+
+/// A file and its overrides.
+pub(super) struct Source<'a> {
+    path: &'a Path,
+    text: String,
+    overrides: Vec<Override>,
+}
+
+struct Override {
+    variable: String,
+    section: &'static str,
+    key: String,
+    value: String,
+}
+
+pub(super) fn text(path: &Path) -> Result<String, ConfigError> {
+    std::fs::read_to_string(path).map_err(|error| ConfigError {
+        place: path.display().to_string(),
+        problem: match error.kind() {
+            io::ErrorKind::NotFound => "there is no such file; `quorumscope keys generate` writes one".into(),
+            io::ErrorKind::IsADirectory => "this is a folder; name a file in it".into(),
+            _ => error.to_string(),
+        },
+    })
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn read(
+        path: &'a Path,
+        environment: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
+        let overrides = environment.into_iter().filter_map(|(variable, value)| {
+            let (section, key) = SECTIONS.into_iter().find_map(|section| {
+                let prefix = format!("QUORUMSCOPE_{}_", section.to_uppercase().replace('.', "_"));
+                Some((section, variable.strip_prefix(&prefix)?.to_lowercase()))
+            })?;
+            Some(Override { variable, section, key, value })
+        });
+        Ok(Self { path, text: text(path)?, overrides: overrides.collect() })
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
+        T::deserialize(Deserializer::from(self.table()?)).map_err(|error| self.explain(&error))
+    }
+
+    /// Makes relative paths relative to the file's folder.
+    pub(super) fn resolve<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
+        let folder = self.path.parent().unwrap_or(Path::new(""));
+        paths.for_each(|path| *path = folder.join(&path));
+    }
+
+    /// An error at a key such as `cluster.member.2.id`, or at the nearest table that the file has.
+    pub(super) fn at(&self, key: &str, problem: String) -> ConfigError {
+        let Ok(table) = self.table() else { return self.error(None, problem) };
+        let mut parts = key.split('.');
+        let mut value = parts.next().and_then(|first| table.get_ref().get(first));
+        for part in parts {
+            let within = value.map(Spanned::get_ref);
+            let next = within.and_then(|outer| part.parse::<usize>().map_or(outer.get(part), |index| outer.get(index)));
+            value = next.or(value);
+        }
+        self.error(value.map(|value| value.span().start), problem)
+    }
+
+    fn table(&self) -> Result<Spanned<DeTable<'_>>, ConfigError> {
+        let mut table = DeTable::parse(&self.text).map_err(|error| self.explain(&error))?;
+        for (number, change) in self.overrides.iter().enumerate() {
+            let offset = self.text.len() + 1 + number;
+            let mut value = DeValue::String(change.value.as_str().into());
+            if NOT_TEXT.contains(&change.key.as_str()) {
+                let parsed = DeValue::parse(&change.value).map(Spanned::into_inner).ok();
+                let scalar = parsed.filter(|value| value.is_bool() || value.is_integer());
+                let problem = "write true, false or a whole number; lists belong in the file";
+                value = scalar.ok_or_else(|| self.error(Some(offset), problem.into()))?;
+            }
+            insert(table.get_mut(), change, value, offset);
+        }
+        Ok(table)
+    }
+
+    fn explain(&self, error: &toml::de::Error) -> ConfigError {
+        let message = error.message().trim().replace('\n', "; ");
+        let problem = match message.strip_prefix("missing field ") {
+            Some(key) => format!("the key {key} is missing; add it to this section"),
+            None => message.replace("unknown field", "unknown key").replace("unknown variant", "unknown value"),
+        };
+        self.error(error.span().map(|span| span.start), problem)
+    }
+
+    fn error(&self, offset: Option<usize>, problem: String) -> ConfigError {
+        let change = offset.and_then(|offset| self.overrides.get(offset.checked_sub(self.text.len() + 1)?));
+        let place = match (change, offset) {
+            (Some(change), _) => change.variable.clone(),
+            (None, Some(offset)) => {
+                let line = 1 + self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+                format!("{}:{line}", self.path.display())
+            }
+            (None, None) => self.path.display().to_string(),
+        };
+        ConfigError { place, problem }
+    }
+}
+
+fn insert<'a>(mut table: &mut DeTable<'a>, change: &'a Override, value: DeValue<'a>, offset: usize) {
+    let span = offset..offset;
+    for part in change.section.split('.') {
+        let empty = Spanned::new(span.clone(), DeValue::Table(DeTable::new()));
+        // If the file has a value in place of the section, serde reports that.
+        let DeValue::Table(inner) = table.entry(Spanned::new(span.clone(), part.into())).or_insert(empty).get_mut()
+        else {
+            return;
+        };
+        table = inner;
+    }
+    table.insert(Spanned::new(span.clone(), change.key.as_str().into()), Spanned::new(span, value));
+}

@@ -1,0 +1,117 @@
+//! How are ids, addresses and durations written? Each error says what is right.
+
+use std::fmt::Display;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use quorumscope_core::protocols::raft::Profile;
+use quorumscope_core::types::NodeId;
+use serde::de::{Deserialize, Deserializer, Error};
+
+/// Ten years: sums of times cannot overflow below this.
+const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
+
+/// Reads a whole number and a unit: `us`, `ms`, `s`, `m`, `h` or `d`.
+///
+/// # Errors
+/// The text has another form, or means more than ten years.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let wrong = || format!("\"{text}\" is not a duration; write a whole number and us, ms, s, m, h or d, as in 150ms");
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?);
+    let unit_us: u64 = match unit {
+        "us" => 1,
+        "ms" => 1_000,
+        "s" => 1_000_000,
+        "m" => 60_000_000,
+        "h" => 3_600_000_000,
+        "d" => 86_400_000_000,
+        _ => return Err(wrong()),
+    };
+    let duration = Duration::from_micros(number.parse::<u64>().map_err(|_| wrong())?.saturating_mul(unit_us));
+    if duration > LONGEST {
+        return Err(format!("{text} is too long; write at most 3650d"));
+    }
+    Ok(duration)
+}
+
+/// Splits `host:port` or `[IPv6]:port`. The host comes without brackets.
+#[must_use]
+pub fn split_address(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = match host.strip_prefix('[') {
+        Some(rest) => rest.strip_suffix(']').filter(|host| host.parse::<Ipv6Addr>().is_ok())?,
+        None if !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) => host,
+        None => return None,
+    };
+    Some((host, port.parse().ok()?))
+}
+
+fn parsed<'de, D: Deserializer<'de>, T, E: Display>(
+    from: D,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<T, D::Error> {
+    parse(&String::deserialize(from)?).map_err(Error::custom)
+}
+
+pub(super) fn yes() -> bool {
+    true
+}
+
+pub(super) fn duration<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    let text = String::deserialize(from).map_err(|_| Error::custom("write a duration in quotes, as in \"150ms\""))?;
+    parse_duration(&text).map(Some).map_err(Error::custom)
+}
+
+pub(super) fn node<'de, D: Deserializer<'de>>(from: D) -> Result<NodeId, D::Error> {
+    let text = String::deserialize(from).map_err(|_| Error::custom("write a node in quotes, as in \"n1\""))?;
+    text.parse().map_err(Error::custom)
+}
+
+pub(super) fn cluster_id<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    parsed(from, |text| {
+        let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        u64::from_str_radix(text, 16).ok().filter(|_| digits).ok_or("write the cluster's id as 16 hexadecimal digits")
+    })
+}
+
+pub(super) fn profile<'de, D: Deserializer<'de>>(from: D) -> Result<Profile, D::Error> {
+    parsed(from, |text| {
+        let found = Profile::ALL.into_iter().find(|profile| profile.name() == text);
+        found.ok_or_else(|| format!("\"{text}\" is not a profile; write lan, wan or throughput"))
+    })
+}
+
+pub(super) fn listen<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
+    parsed(from, |text| {
+        text.parse().map_err(|_| format!("\"{text}\" is not an IP address and port; write 0.0.0.0:7101"))
+    })
+}
+
+pub(super) fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    parsed(from, |text| {
+        split_address(text)
+            .map(|_| text.to_owned())
+            .ok_or_else(|| format!("\"{text}\" is not an address; write host:port"))
+    })
+}
+
+pub(super) fn base_url<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    parsed(from, url)
+}
+
+pub(super) fn endpoints<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    let texts = Vec::<String>::deserialize(from)?;
+    if texts.is_empty() {
+        return Err(Error::custom("list at least one endpoint, as in [\"http://127.0.0.1:7101\"]"));
+    }
+    texts.iter().map(|text| url(text).map_err(Error::custom)).collect()
+}
+
+/// Checks a base URL and removes its final slash.
+pub(crate) fn url(text: &str) -> Result<String, String> {
+    let base = text.trim_end_matches('/');
+    match base.strip_prefix("http://").or_else(|| base.strip_prefix("https://")).and_then(split_address) {
+        Some(_) => Ok(base.to_owned()),
+        None => Err(format!("\"{text}\" is not a base URL; write http://host:port or https://host:port")),
+    }
+}
