@@ -20,17 +20,21 @@
 
 mod client;
 mod clock;
+pub mod config;
 mod entropy;
 mod executor;
 #[allow(dead_code)]
 mod handle;
 mod hooks;
 mod host;
+pub mod keys;
 mod link;
 mod node;
 mod observed;
 mod propose;
 mod store;
+pub mod tls;
+pub mod token;
 mod writer;
 
 pub use clock::{Clock, unix_now_us};
