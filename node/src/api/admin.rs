@@ -168,7 +168,7 @@ impl Api {
         for member in now.members.members() {
             let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
                 _ if member == config.node.id => status::max_format(config),
-                Some(peer) => peer.max_format,
+                Some(peer) => peer.max_format.unwrap_or(current),
                 None => return refuse(format!("{member} is not connected; start it or remove it first")),
             };
             if offered < level {

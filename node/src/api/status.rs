@@ -22,16 +22,12 @@ impl Api {
             let progress = status.progress.iter().find(|progress| progress.node == peer.node);
             json!({
                 "node": peer.node.to_string(),
-                "api": self.context.peers.api_of(peer.node),
+                "api": peer.api,
                 "connected": peer.connected,
-                "max_format": peer.connected.then_some(peer.max_format),
+                "max_format": peer.max_format,
                 "matched": progress.map(|progress| progress.matched),
             })
         });
-        let api_of = |node| {
-            let own = config.cluster.member(node).filter(|_| node == config.node.id);
-            own.map(|member| member.api.clone()).or_else(|| self.context.peers.api_of(node))
-        };
         let Membership { voters, learners, observers, .. } = &now.members;
         Ok(body::json(&json!({
             "node": config.node.id.to_string(),
@@ -40,7 +36,7 @@ impl Api {
             "role": status.role.name(),
             "term": status.term,
             "leader": status.leader.map(|leader| leader.to_string()),
-            "leader_api": status.leader.and_then(api_of),
+            "leader_api": status.leader.and_then(|leader| self.context.peers.api_of(leader)),
             "commit": status.commit,
             "applied": status.applied,
             "durable": status.durable,
@@ -93,7 +89,7 @@ pub(crate) fn threat(now: &Observed) -> Level {
 
 /// The highest disk format that this node offers.
 pub(super) fn max_format(config: &NodeConfig) -> u8 {
-    config.node.max_format.unwrap_or(u8::MAX).min(crate::disk::MAX_FORMAT)
+    config.node.max_format.unwrap_or(u8::MAX).min(crate::disk::NEWEST_FORMAT)
 }
 
 pub(super) fn members(members: &Membership) -> Value {

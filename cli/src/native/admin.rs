@@ -1,0 +1,204 @@
+//! `quorumscope admin`: shows and changes a running cluster.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+use quorumscope_core::types::NodeId;
+use quorumscope_node::api::client::Client;
+use quorumscope_node::{NEWEST_FORMAT, backup};
+use serde_json::{Value, json};
+
+use super::kv::Target;
+use crate::failure::Failure;
+use crate::report;
+
+/// Show and change a running cluster
+#[derive(Debug, Args)]
+#[command(after_help = "Exit codes: 0 done, 1 a node or a leader is missing (status), 2 refused, 3 the cluster is unavailable.")]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Print one row for each node
+    Status {
+        /// Print each node's /raft/status, as a JSON array
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add a node as a learner
+    Add {
+        /// The node, such as n4
+        node: NodeId,
+        /// Add it as an observer, which never votes
+        #[arg(long)]
+        observer: bool,
+    },
+    /// Give a learner a vote, once it has caught up
+    Promote {
+        /// The learner
+        node: NodeId,
+    },
+    /// Remove a member
+    Remove {
+        /// The member
+        node: NodeId,
+    },
+    /// Make a voter the leader
+    Transfer {
+        /// The voter
+        node: NodeId,
+    },
+    /// Take a snapshot on the first node that answers; choose one with --endpoint
+    Snapshot,
+    /// Save a backup of the cluster's state
+    Backup {
+        /// The file to write; it must not exist
+        file: PathBuf,
+    },
+    /// Raise the disk format, once all nodes run the new release. This cannot be undone
+    Upgrade {
+        /// The format
+        #[arg(long, default_value_t = NEWEST_FORMAT)]
+        level: u8,
+    },
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    arguments.target.with_client(async |mut client| {
+        let line = match &arguments.command {
+            Command::Status { json } => return status(&client, *json).await,
+            Command::Add { node, observer } => change(&mut client, if *observer { "observe" } else { "add" }, *node).await?,
+            Command::Promote { node } => change(&mut client, "promote", *node).await?,
+            Command::Remove { node } => change(&mut client, "remove", *node).await?,
+            Command::Transfer { node } => {
+                let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
+                format!("{node} leads in term {}", answer["term"])
+            }
+            Command::Snapshot => {
+                let answer = client.post("/raft/snapshot", &json!({})).await?;
+                format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"])
+            }
+            Command::Backup { file } => save(&mut client, file).await?,
+            Command::Upgrade { level } => {
+                let answer = client.post("/raft/format", &json!({ "level": level })).await?;
+                format!("disk format {level} from index {}", answer["index"])
+            }
+        };
+        report::print(&format!("{line}\n")).map(|()| ExitCode::SUCCESS)
+    })
+}
+
+async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<String, Failure> {
+    let answer = client.post("/raft/members", &json!({ how: [node.to_string()] })).await?;
+    let groups = KINDS.iter().map(|kind| (kind, names(&answer[kind]).collect::<Vec<_>>().join(", ")));
+    let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
+    Ok(groups.collect::<Vec<_>>().join("; "))
+}
+
+const KINDS: [&str; 3] = ["voters", "learners", "observers"];
+
+fn names(list: &Value) -> impl Iterator<Item = &str> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+async fn save(client: &mut Client, file: &Path) -> Result<String, Failure> {
+    if file.exists() {
+        return Err(Failure::input(format!("{} exists; choose another name", file.display())));
+    }
+    let bytes = client.backup().await?;
+    let (_, snapshot) = backup::decode(&bytes).map_err(|error| Failure::environment(error.to_string()))?;
+    write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
+    Ok(format!("{}: the state at index {}, {} bytes", file.display(), snapshot.meta.index, bytes.len()))
+}
+
+/// The name appears only once the content is on disk. Only the owner may read it, because it holds every value.
+fn write_durably(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    let partial = file.with_added_extension(format!("{}.tmp", std::process::id()));
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut out = options.write(true).create_new(true).open(&partial)?;
+    if let Err(error) = out.write_all(bytes).and_then(|()| out.sync_all()).and_then(|()| fs::rename(&partial, file)) {
+        drop(fs::remove_file(&partial));
+        return Err(error);
+    }
+    File::open(file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// What one endpoint answered.
+struct Row {
+    endpoint: String,
+    status: Result<Value, String>,
+}
+
+/// Asks the configured endpoints, and then the members that those name.
+async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
+    let mut rows = Vec::new();
+    for endpoint in client.endpoints() {
+        rows.push(Row { endpoint: endpoint.clone(), status: client.status_of(endpoint).await });
+    }
+    let answers = || rows.iter().filter_map(|row| row.status.as_ref().ok());
+    let Some(newest) = answers().max_by_key(|status| status["applied"].as_u64()).cloned() else {
+        let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
+        return Err(Failure::environment(format!("no node answers ({})", reasons.collect::<Vec<_>>().join("; "))));
+    };
+    let mut complete = answers().any(|status| status["leader"].is_string());
+    for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
+        let is_member = |row: &Row| row.status.as_ref().is_ok_and(|status| status["node"] == member);
+        if rows.iter().any(is_member) {
+            continue;
+        }
+        let peer = newest["peers"].as_array().into_iter().flatten().find(|peer| peer["node"] == member);
+        let endpoint = peer.and_then(|peer| peer["api"].as_str());
+        let known = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
+        let status = match (known.map(|known| rows.remove(known)), endpoint) {
+            (Some(row), _) => row.status,
+            (None, Some(endpoint)) => client.status_of(endpoint).await,
+            (None, None) => Err("its address is unknown".into()),
+        };
+        complete &= status.is_ok();
+        let status = status.or_else(|error| Ok(json!({ "node": member, "role": "unreachable", "error": error })));
+        rows.push(Row { endpoint: endpoint.unwrap_or("-").into(), status });
+    }
+    let mut rows: Vec<_> = rows.into_iter().map(Row::into_json).collect();
+    rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
+    if as_json { report::print_json(&rows) } else { report::print(&table(&rows)) }?;
+    Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+impl Row {
+    fn into_json(self) -> Value {
+        let status = self.status.and_then(|status| if status.is_object() { Ok(status) } else { Err("not a node".into()) });
+        let mut row = status.unwrap_or_else(|error| json!({ "role": "unreachable", "error": error }));
+        row["endpoint"] = self.endpoint.into();
+        row
+    }
+}
+
+fn table(rows: &[Value]) -> String {
+    const COLUMNS: [&str; 9] =
+        ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint"];
+    let cell = |value: &Value| match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let head = (COLUMNS.map(|name| name.trim_end_matches("_index").to_uppercase()), "");
+    let body = rows.iter().map(|row| (COLUMNS.map(|name| cell(&row[name])), row["error"].as_str().unwrap_or_default()));
+    let lines: Vec<_> = [head].into_iter().chain(body).collect();
+    let width = |column: usize| lines.iter().map(|(cells, _)| cells[column].len()).max().unwrap_or(0);
+    let line = |(cells, error): &([String; 9], &str)| {
+        let padded: String = cells.iter().enumerate().map(|(at, cell)| format!("{cell:0$}  ", width(at))).collect();
+        (padded + error).trim_end().to_owned() + "\n"
+    };
+    lines.iter().map(line).collect()
+}
