@@ -21,6 +21,7 @@
 mod client;
 mod clock;
 pub mod config;
+mod disk;
 mod entropy;
 mod executor;
 #[allow(dead_code)]
@@ -38,6 +39,9 @@ pub mod token;
 mod writer;
 
 pub use clock::{Clock, unix_now_us};
+pub use disk::{
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
+};
 pub use entropy::{NoEntropy, random_seed, random_token};
 pub use executor::Report;
 pub use handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};

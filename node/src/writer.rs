@@ -28,7 +28,7 @@ pub(crate) async fn write_batches(
 ) {
     let mut batch = Vec::new();
     while queued.recv_many(&mut batch, WRITE_BATCH).await > 0 {
-        match store.write(&batch).await {
+        match store.write(&batch) {
             Ok(()) => report.send_modify(|written| written.through = batch.last().map(|write| write.ticket)),
             Err(error) => {
                 report.send_modify(|written| written.failed = Some(error));
