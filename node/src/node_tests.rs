@@ -151,10 +151,15 @@ impl Store<HardState> for FailingStore {
         Ok(self.image.clone())
     }
 
-    async fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
+    fn disk(&self) -> crate::Disk {
+        crate::Disk::default()
+    }
+
+    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
         for write in batch {
             if self.takes == 0 {
-                let _waited = self.go_on.acquire().await;
+                let _waited =
+                    tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(self.go_on.acquire()));
                 return Err(FULL.into());
             }
             self.takes -= 1;
@@ -167,7 +172,7 @@ impl Store<HardState> for FailingStore {
 const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
 
 /// Trap: a full disk or a failed fsync taken for success. Nobody has to wait for a timeout to hear of it.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
     let go_on = Arc::new(tokio::sync::Semaphore::new(0));
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));

@@ -157,7 +157,8 @@ impl Files {
         let (meta, mut found) = (&snapshot.meta, None);
         let mut shelf = lock(&self.shelf);
         for staged @ (index, digest, file) in std::mem::take(&mut shelf.staged) {
-            if found.is_none() && (index, digest, file.length) == (meta.index, meta.digest, snapshot.data.len() as u64) {
+            if found.is_none() && (index, digest, file.length) == (meta.index, meta.digest, snapshot.data.len() as u64)
+            {
                 found = Some(file);
             } else if index <= meta.index {
                 shelf.trash.push(name(SNAPSHOT, file.number));

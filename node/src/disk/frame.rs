@@ -80,13 +80,13 @@ impl Seed {
         buffer.clear();
         buffer.resize(HEADER, 0);
         let mut buffer =
-            postcard::to_extend(body, buffer).map_err(|error| StoreError::Io(format!("encoding a write: {error}")))?;
+            postcard::to_io(body, buffer).map_err(|error| StoreError::Io(format!("encoding a write: {error}")))?;
         let (header, body) = buffer.split_at_mut(HEADER);
         header[..8].copy_from_slice(&(body.len() as u64).to_le_bytes());
         header[8..12].copy_from_slice(&self.checksum(body));
         let own = self.checksum(&header[..12]);
         header[12..].copy_from_slice(&own);
-        buffer.resize(buffer.len().next_multiple_of(BLOCK), 0);
+        buffer.extend_from_slice(&[0; BLOCK][..buffer.len().next_multiple_of(BLOCK) - buffer.len()]);
         Ok(buffer)
     }
 

@@ -100,7 +100,8 @@ impl Disk {
         let began = Instant::now();
         let mut faults = lock(&self.0.faults);
         while faults.hangs || began.elapsed() < faults.delay {
-            let wait = if faults.hangs { Duration::from_secs(60) } else { faults.delay.saturating_sub(began.elapsed()) };
+            let wait =
+                if faults.hangs { Duration::from_secs(60) } else { faults.delay.saturating_sub(began.elapsed()) };
             faults = self.0.faults_changed.wait_timeout(faults, wait).unwrap_or_else(PoisonError::into_inner).0;
         }
         drop(faults);

@@ -96,7 +96,9 @@ impl<H: Durable> Log<H> {
     /// Points the position at a durable file of the snapshot. Returns the file that it replaces.
     fn name_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
         let named = &mut self.end.position.snapshot;
-        if named.as_deref().is_some_and(|(meta, file)| *meta == snapshot.meta && file.length == snapshot.data.len() as u64)
+        if named
+            .as_deref()
+            .is_some_and(|(meta, file)| *meta == snapshot.meta && file.length == snapshot.data.len() as u64)
         {
             return Ok(None);
         }

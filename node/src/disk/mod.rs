@@ -17,6 +17,8 @@ mod log;
 mod recover;
 mod repair;
 mod slots;
+#[cfg(test)]
+mod tests;
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -166,7 +168,8 @@ impl<H: Durable> DiskStore<H> {
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name)) {
             self.folder.remove(name).doing("removing", name)?;
         }
-        let label = Label { format: self.settings.newest(), count: 0, synced: 1, retired: false, secret, identity, members };
+        let label =
+            Label { format: self.settings.newest(), count: 0, synced: 1, retired: false, secret, identity, members };
         let files = self.files(Slots::create(&*self.folder, label)?);
         self.folder.sync().doing("syncing", "the data folder")?;
         files.keep_a_spare().doing("writing", "the first segment")?;
@@ -221,7 +224,8 @@ impl<H: Durable> DiskStore<H> {
         shelf.last_segment = spares.back().unwrap_or(&end.segment).number;
         shelf.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_named);
         shelf.spares = spares;
-        shelf.trash = snapshots.iter().filter(|file| Some(file.0) != named).map(|file| name(SNAPSHOT, file.0)).collect();
+        shelf.trash =
+            snapshots.iter().filter(|file| Some(file.0) != named).map(|file| name(SNAPSHOT, file.0)).collect();
         drop(shelf);
 
         let log = Log::start(files.clone(), end, &image, from, follows)?;

@@ -93,11 +93,14 @@ impl<H: Durable> Replay<H> {
         secret: u64,
         number: u64,
         length: u64,
-        bytes: &mut Vec<u8>,
+        buffer: &mut Vec<u8>,
     ) -> Result<LogIndex, StoreError> {
         let (name, seed) = (name(LOG, number), Seed::new(secret, number));
         let file = folder.open(&name, false).doing("opening", &name)?;
-        bytes.resize(length as usize, 0);
+        if buffer.len() < length as usize {
+            *buffer = vec![0; length as usize];
+        }
+        let bytes = &mut buffer[..length as usize];
         let mut unreadable = None;
         if file.read(0, bytes).is_err() {
             for (block, offset) in bytes.chunks_mut(BLOCK).zip((0..).step_by(BLOCK)) {
@@ -113,8 +116,9 @@ impl<H: Durable> Replay<H> {
                 offset += BLOCK;
                 continue;
             };
-            let frame: Frame<H> = postcard::from_bytes(body)
-                .map_err(|_| StoreError::Unusable(format!("{name} holds a frame of an unknown kind at byte {offset}")))?;
+            let frame: Frame<H> = postcard::from_bytes(body).map_err(|_| {
+                StoreError::Unusable(format!("{name} holds a frame of an unknown kind at byte {offset}"))
+            })?;
             if frame.follows > self.position.number {
                 self.hole = Some(format!("frames are missing or damaged before byte {offset} of {name}"));
                 self.hard = None;

@@ -54,7 +54,8 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
     let format = Format { node: damage.node, ..format.ok_or(Refusal::Foreign)?.clone() };
     let meta = peer.snapshot.as_ref().map(|snapshot| &snapshot.meta);
     let mut entries = peer.log.iter().zip(1..);
-    let whole = meta.map_or(peer.base == Base::NONE, |meta| meta.subscription.is_none() && meta.index >= peer.base.index)
+    let whole = meta
+        .map_or(peer.base == Base::NONE, |meta| meta.subscription.is_none() && meta.index >= peer.base.index)
         && entries.all(|(entry, n)| {
             entry.index.0.checked_sub(n) == Some(peer.base.index.0) && entry.kind != EntryKind::Elided
         });

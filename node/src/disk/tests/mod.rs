@@ -1,0 +1,139 @@
+//! Tests of the durable store, and the writes that they share.
+
+mod real;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
+use quorumscope_core::storage::{DiskImage, Hard, Write};
+use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, Ticket, Wall};
+use serde::{Deserialize, Serialize};
+
+use super::folder::BLOCK;
+use super::{DiskSettings, Durable, Identity};
+
+const CLUSTER: u64 = 7;
+
+/// Segments of four blocks, so that a short run fills and recycles many.
+fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
+    let identity = Identity { cluster: CLUSTER, node: NodeId(1), key: [1; 32], protocol: "raft".into() };
+    DiskSettings { segment_bytes: 4 * BLOCK as u64, ..DiskSettings::new(folder, identity) }
+}
+
+fn formatted<H: Hard>(node: u32) -> DiskImage<H> {
+    DiskImage::formatted(CLUSTER, NodeId(node as _), Membership::of([1, 2, 3].map(NodeId).to_vec()))
+}
+
+/// The image without its incarnation.
+fn content<H: Clone>(image: &DiskImage<H>) -> DiskImage<H> {
+    DiskImage { incarnation: Incarnation(0), ..image.clone() }
+}
+
+fn last<H>(image: &DiskImage<H>) -> Base {
+    image.log.last().map_or(image.base, |entry| Base { index: entry.index, term: entry.term })
+}
+
+/// A hard state that tests can draw.
+trait Drawn: Durable + Debug + PartialEq {
+    fn draw(term: Term, rng: &mut Rng) -> Self;
+}
+
+impl Drawn for HardState {
+    fn draw(current_term: Term, rng: &mut Rng) -> Self {
+        Self { current_term, voted_for: Some(NodeId(rng.below(4) as _)).filter(|node| node.0 > 0) }
+    }
+}
+
+/// A hard state of partial writes. It shows a write that is lost, and one that is applied twice.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Parts(Vec<u64>);
+
+impl Hard for Parts {
+    fn absorb(&mut self, later: Self) {
+        self.0.extend(later.0);
+    }
+}
+
+impl Drawn for Parts {
+    fn draw(_: Term, rng: &mut Rng) -> Self {
+        Self(vec![rng.below(100)])
+    }
+}
+
+fn nothing<H>() -> Write<H> {
+    let ticket = Ticket { incarnation: Incarnation(1), sequence: 1 };
+    Write { ticket, hard: None, truncate: None, append: [].into_iter().collect(), snapshot: None, compact: None }
+}
+
+fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {
+    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, Wall(0), Class::Critical);
+    let (client, number, tags) = (ClientId(1), RequestNumber(index.0), Tags::new());
+    Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload: payload.into() })
+}
+
+/// A write of one entry behind the image's log.
+fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
+    let Base { index, term } = last(image);
+    Write { append: [entry(index.0 + 1, term.max(Term(1)), payload)].into_iter().collect(), ..nothing() }
+}
+
+/// A write of a snapshot at `at`, which compacts the log up to `base`.
+fn compact<H>(at: Base, base: Base, data: Vec<u8>) -> Write<H> {
+    let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(crc32c::crc32c(&data).into()));
+    let meta =
+        SnapshotMeta { index: at.index, term: at.term, log_time: Wall(0), membership, digest, subscription: None };
+    Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.into() })), compact: Some(base), ..nothing() }
+}
+
+/// Mostly a few bytes, sometimes up to three blocks.
+fn draw_bytes(rng: &mut Rng) -> Vec<u8> {
+    let length = if rng.below(5) == 0 { rng.below(3 * BLOCK as u64) } else { rng.below(40) };
+    vec![1 + rng.below(255) as u8; length as usize]
+}
+
+/// Draws a write that continues the image: entries, a vote, a truncation, or an own or a received snapshot.
+fn draw_write<H: Drawn>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
+    let (mut write, Base { index, mut term }) = (nothing(), last(image));
+    let covered = image.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0);
+    let at = |index| match image.entries(LogIndex(index), LogIndex(index)) {
+        [entry] => Base { index: entry.index, term: entry.term },
+        _ => image.base,
+    };
+    match rng.below(12) {
+        0 | 1 if index.0 > covered => {
+            let snapshot = index.0 - rng.below((index.0 - covered).min(3));
+            write = compact(at(snapshot), at(snapshot.saturating_sub(rng.below(4))), draw_bytes(rng));
+        }
+        2 => {
+            term.0 += 1;
+            let received = Base { index: LogIndex((index.0 + rng.below(4)).saturating_sub(1).max(covered + 1)), term };
+            write = compact(received, received, draw_bytes(rng));
+        }
+        3 | 4 if index.0 > covered => {
+            term.0 += 1;
+            write.truncate = Some(LogIndex(index.0 - rng.below(index.0 - covered)));
+        }
+        _ => {}
+    }
+    write.hard = (rng.below(3) == 0).then(|| H::draw(term, rng));
+    let mut after = image.clone();
+    after.apply(&write).unwrap();
+    write.append = (1..=rng.below(4)).map(|n| entry(after.last_index().0 + n, term, draw_bytes(rng))).collect();
+    write
+}
+
+/// Draws one to three writes and applies them to the image.
+fn draw_batch<H: Drawn>(image: &mut DiskImage<H>, rng: &mut Rng) -> Vec<Write<H>> {
+    let count = 1 + rng.below(5).saturating_sub(2);
+    let draw = |_| {
+        let write = draw_write(image, rng);
+        image.apply(&write).unwrap();
+        write
+    };
+    (0..count).map(draw).collect()
+}

@@ -1,0 +1,133 @@
+//! The store on the real file system, with its keeper thread.
+
+use std::path::Path;
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::snapshot::Base;
+use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
+
+use super::{Drawn, Parts, append, compact, content, draw_batch, formatted, last, nothing, settings};
+use crate::{DiskSettings, DiskStore, Store, StoreError};
+
+type Raft = DiskStore<HardState>;
+
+fn open(settings: &DiskSettings) -> Result<DiskImage<HardState>, StoreError> {
+    Raft::new(settings.clone()).open()
+}
+
+fn restarts_find_what_was_written<H: Drawn>() {
+    let folder = tempfile::tempdir().unwrap();
+    let (settings, mut image, mut rng) = (settings(folder.path().join("new/data")), formatted::<H>(1), Rng::new(1, 0));
+    DiskStore::init(&settings, &image).unwrap();
+    for start in 1..=4 {
+        let mut store = DiskStore::<H>::new(settings.clone());
+        let disk = store.disk();
+        assert_eq!(store.open(), Ok(DiskImage { incarnation: Incarnation(start), ..image.clone() }));
+        for _ in 0..20 {
+            let batch = draw_batch(&mut image, &mut rng);
+            if let Some(snapshot) = &batch[0].snapshot {
+                disk.stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &snapshot.data).unwrap();
+            }
+            store.write(&batch).unwrap();
+        }
+        assert!(disk.has_room() && disk.usage().syncs == 20 && disk.usage().free_bytes > 0);
+    }
+}
+
+#[test]
+fn restarts_find_whole_and_partial_hard_states() {
+    restarts_find_what_was_written::<HardState>();
+    restarts_find_what_was_written::<Parts>();
+}
+
+#[test]
+fn a_store_opens_only_once_and_only_for_its_node() {
+    let folder = tempfile::tempdir().unwrap();
+    let own = settings(folder.path());
+    assert_eq!(open(&own), Err(StoreError::NotFormatted));
+    assert_eq!(open(&settings(folder.path().join("missing"))), Err(StoreError::NotFormatted));
+    assert!(matches!(Raft::init(&own, &formatted(2)), Err(StoreError::Foreign(_))));
+    assert_eq!(folder.path().read_dir().unwrap().count(), 0, "only a successful init writes");
+    Raft::init(&own, &formatted(1)).unwrap();
+    assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
+
+    let mut running = Raft::new(own.clone());
+    running.open().unwrap();
+    assert_eq!((open(&own), Raft::retire(&own)), (Err(StoreError::Locked), Err(StoreError::Locked)));
+    drop(running);
+
+    let changes: [fn(&mut crate::Identity); 4] =
+        [|it| it.cluster = 8, |it| it.node = NodeId(2), |it| it.key[0] = 9, |it| it.protocol = "pbft".into()];
+    for change in changes {
+        let mut other = own.clone();
+        change(&mut other.identity);
+        assert!(matches!(open(&other), Err(StoreError::Foreign(_))));
+        assert!(matches!(Raft::retire(&other), Err(StoreError::Foreign(_))));
+    }
+
+    let image = open(&own).unwrap();
+    assert_eq!((Raft::retire(&own), Raft::retire(&own)), (Ok(image.clone()), Ok(image)));
+    assert_eq!(open(&own), Err(StoreError::Retired));
+
+    std::fs::remove_file(folder.path().join("slots")).unwrap();
+    assert!(matches!(open(&own), Err(StoreError::Unusable(_))));
+    assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
+}
+
+#[test]
+fn an_open_store_holds_no_entry_and_no_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut image = formatted(1);
+    fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
+    Raft::init(&settings(folder.path()), &image).unwrap();
+    let mut store = Raft::new(settings(folder.path()));
+    let opened = store.open().unwrap();
+    let write = append(&opened, vec![1]);
+    store.write(std::slice::from_ref(&write)).unwrap();
+    assert!(opened.log.iter().chain(&write.append).all(|entry| std::sync::Arc::strong_count(entry) == 1));
+    assert!(std::sync::Arc::into_inner(opened.snapshot.unwrap()).unwrap().data.is_unique());
+}
+
+fn fixture_writes() -> Vec<Write<HardState>> {
+    let base = Base { index: LogIndex(5), term: Term(2) };
+    let hard = Some(HardState { current_term: Term(3), voted_for: Some(NodeId(2)) });
+    let entries = append(&DiskImage { base, ..formatted(1) }, b"six".to_vec());
+    vec![compact(base, base, b"state ".repeat(50)), entries, Write { hard, ..nothing() }]
+}
+
+/// A release that cannot read `fixtures/format-1` cannot upgrade a running cluster.
+#[test]
+fn a_folder_of_format_1_stays_so_until_its_format_is_raised() {
+    let folder = tempfile::tempdir().unwrap();
+    for file in Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1").read_dir().unwrap() {
+        let file = file.unwrap();
+        std::fs::copy(file.path(), folder.path().join(file.file_name())).unwrap();
+    }
+    let (new, mut image) = (settings(folder.path()), formatted(1));
+    let old = DiskSettings { max_format: 1, ..new.clone() };
+    fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
+    let snapshot = |store: &mut Raft, image: &mut DiskImage<HardState>, byte| {
+        let write = compact(last(image), last(image), vec![byte; 1000]);
+        image.apply(&write).unwrap();
+        store.write(&[write]).unwrap();
+        (store.disk().usage().format, store.disk().usage().snapshot_bytes < 1000)
+    };
+
+    let mut store = Raft::new(new.clone());
+    assert_eq!(content(&store.open().unwrap()), image);
+    assert_eq!(snapshot(&mut store, &mut image, 1), (1, false));
+    drop(store);
+    let mut store = Raft::new(old.clone());
+    assert_eq!(content(&store.open().unwrap()), image, "the old release reads what the new one wrote");
+    assert_eq!(store.set_format(2), Err(StoreError::NewerFormat { found: 2, known: 1 }));
+
+    store = Raft::new(new.clone());
+    store.open().unwrap();
+    [2, 2, 1].into_iter().for_each(|level| store.set_format(level).unwrap());
+    assert_eq!(snapshot(&mut store, &mut image, 2), (2, true));
+    drop(store);
+    assert_eq!(open(&old), Err(StoreError::NewerFormat { found: 2, known: 1 }));
+    assert_eq!(content(&open(&new).unwrap()), image);
+}
