@@ -31,6 +31,7 @@ pub mod keys;
 mod link;
 mod node;
 mod observed;
+pub mod peers;
 mod propose;
 mod store;
 pub mod tls;

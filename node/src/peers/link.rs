@@ -1,0 +1,183 @@
+//! How do payloads cross one open connection?
+//!
+//! One task reads, writes and watches it. The three make progress independently, so two nodes that both send much
+//! cannot block each other. An owner that stops receiving slows the sender through TCP, and the sender's queue drops.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{SplitSink, SplitStream};
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::types::NodeId;
+use tokio::io::BufReader;
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_rustls::TlsStream;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
+
+/// What one link may hold unsent: three of the largest payloads.
+pub(super) const QUEUE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
+
+/// Each queued payload counts this much more than its length, which bounds the number of small ones.
+const ENTRY_BYTES: usize = 64;
+
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A link is dead after this many intervals without a frame. A paused process counts its pause as one interval.
+const SILENT_INTERVALS: u32 = 5;
+
+pub(super) type Socket = WebSocketStream<TlsStream<BufReader<TcpStream>>>;
+
+/// The sending side of a connection, and its signals.
+#[derive(Default)]
+pub(super) struct Link {
+    /// Emulated latency.
+    pub delay: Option<Duration>,
+    queue: Mutex<Queue>,
+    work: Notify,
+    closed: Notify,
+    ping_due: AtomicBool,
+    heard: AtomicBool,
+    /// The owner's inbox is full. Silence is then not the peer's fault.
+    stalled: AtomicBool,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// Each with the time before which it must not leave.
+    payloads: VecDeque<(Option<Instant>, Bytes)>,
+    bytes: usize,
+}
+
+/// Limits and buffers of the WebSocket.
+pub(super) fn settings() -> WebSocketConfig {
+    WebSocketConfig::default()
+        // The library zeroes this buffer before every read, also before one that finds nothing.
+        .read_buffer_size(8 << 10)
+        // A peer that pings and never reads must not pile up pongs.
+        .max_write_buffer_size(MAX_PAYLOAD_BYTES + (1 << 20))
+        .max_message_size(Some(MAX_PAYLOAD_BYTES))
+        .max_frame_size(Some(MAX_PAYLOAD_BYTES))
+}
+
+impl Link {
+    pub(super) fn new(delay: Option<Duration>) -> Self {
+        Self { delay, ..Self::default() }
+    }
+
+    pub(super) fn push(&self, payload: Bytes) -> bool {
+        let mut queue = lock(&self.queue);
+        let bytes = queue.bytes + payload.len() + ENTRY_BYTES;
+        if payload.len() > MAX_PAYLOAD_BYTES || bytes > QUEUE_BYTES {
+            return false;
+        }
+        queue.bytes = bytes;
+        queue.payloads.push_back((self.delay.map(|delay| Instant::now() + delay), payload));
+        if queue.payloads.len() == 1 {
+            self.work.notify_one();
+        }
+        true
+    }
+
+    pub(super) fn close(&self) {
+        self.closed.notify_one();
+    }
+
+    /// Serves the connection until it ends, and returns the reason.
+    pub(super) async fn run(&self, socket: Socket, from: NodeId, inbox: &mpsc::Sender<(NodeId, Bytes)>) -> String {
+        let (sink, stream) = socket.split();
+        tokio::select! {
+            biased;
+            () = self.closed.notified() => "a newer connection replaced it".into(),
+            Err(error) = self.write(sink) => error.to_string(),
+            reason = self.read(stream, from, inbox) => reason,
+            () = self.watch() => "it answers no ping".into(),
+        }
+    }
+
+    async fn write(&self, mut sink: SplitSink<Socket, Message>) -> Result<Infallible, Error> {
+        loop {
+            let next_due = loop {
+                if self.ping_due.swap(false, Relaxed) {
+                    sink.feed(Message::Ping(Bytes::new())).await?;
+                }
+                match self.pop() {
+                    Ok(payload) => sink.feed(Message::Binary(payload)).await?,
+                    Err(next_due) => break next_due,
+                }
+            };
+            sink.flush().await?;
+            match next_due {
+                Some(due) => sleep_until(due).await,
+                None => self.work.notified().await,
+            }
+        }
+    }
+
+    /// The next payload, or else the time at which one is due.
+    fn pop(&self) -> Result<Bytes, Option<Instant>> {
+        let mut queue = lock(&self.queue);
+        match queue.payloads.pop_front_if(|(due, _)| due.is_none_or(|due| due <= Instant::now())) {
+            Some((_, payload)) => {
+                queue.bytes -= payload.len() + ENTRY_BYTES;
+                Ok(payload)
+            }
+            None => Err(queue.payloads.front().and_then(|(due, _)| *due)),
+        }
+    }
+
+    async fn read(
+        &self,
+        mut stream: SplitStream<Socket>,
+        from: NodeId,
+        inbox: &mpsc::Sender<(NodeId, Bytes)>,
+    ) -> String {
+        loop {
+            match stream.next().await {
+                Some(Ok(Message::Binary(payload))) => {
+                    self.stalled.store(true, Relaxed);
+                    deliver(inbox, from, payload).await;
+                    self.stalled.store(false, Relaxed);
+                }
+                Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+                Some(Ok(Message::Text(_) | Message::Frame(_))) => return "it sent a frame that is not binary".into(),
+                Some(Err(Error::Io(error))) if error.kind() == std::io::ErrorKind::UnexpectedEof => break,
+                Some(Err(error)) => return error.to_string(),
+                Some(Ok(Message::Close(_))) | None => break,
+            }
+            self.heard.store(true, Relaxed);
+        }
+        "it closed the connection".into()
+    }
+
+    async fn watch(&self) {
+        let mut silent = 0;
+        while silent < SILENT_INTERVALS {
+            sleep(PING_INTERVAL).await;
+            silent = if self.heard.swap(false, Relaxed) || self.stalled.load(Relaxed) { 0 } else { silent + 1 };
+            self.ping_due.store(true, Relaxed);
+            self.work.notify_one();
+        }
+    }
+}
+
+/// A channel counts payloads, not bytes. So a payload enters at place k only if it has at most 1/k of the largest
+/// size. The sum over 1,024 places stays below 61 MiB, and payloads up to 8 KiB wait for one free place only.
+pub(super) async fn deliver(inbox: &mpsc::Sender<(NodeId, Bytes)>, from: NodeId, payload: Bytes) {
+    let last_place = (MAX_PAYLOAD_BYTES / payload.len().max(1)).clamp(1, INBOX_PAYLOADS);
+    // An owner that dropped the receiver wants no payloads.
+    if let Some(permit) = inbox.reserve_many(INBOX_PAYLOADS + 1 - last_place).await.ok().and_then(|mut all| all.next())
+    {
+        permit.send((from, payload));
+    }
+}
