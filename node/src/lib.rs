@@ -18,9 +18,12 @@
 //!
 //! Not implemented: a log on disk, and direct connections between nodes.
 
+pub mod api;
+pub mod backup;
 mod client;
 mod clock;
 pub mod config;
+mod disk;
 mod entropy;
 mod executor;
 #[allow(dead_code)]
@@ -31,13 +34,18 @@ pub mod keys;
 mod link;
 mod node;
 mod observed;
+pub mod peers;
 mod propose;
 mod store;
+pub mod telemetry;
 pub mod tls;
 pub mod token;
 mod writer;
 
 pub use clock::{Clock, unix_now_us};
+pub use disk::{
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
+};
 pub use entropy::{NoEntropy, random_seed, random_token};
 pub use executor::Report;
 pub use handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};

@@ -8,7 +8,5 @@ mod metrics;
 mod otlp;
 
 pub use logs::init_logs;
-#[cfg(test)]
-pub(crate) use logs::JsonLines;
 pub(crate) use metrics::Meter;
 pub use otlp::export;

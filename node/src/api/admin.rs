@@ -167,7 +167,7 @@ impl Api {
         let peers = self.context.peers.list();
         for member in now.members.members() {
             let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
-                _ if member == config.node.id => status::max_format(config),
+                _ if member == config.node.id => config.offered_format(),
                 Some(peer) => peer.max_format.unwrap_or(current),
                 None => return refuse(format!("{member} is not connected; start it or remove it first")),
             };

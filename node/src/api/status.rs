@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::Api;
 use super::body::{self, Response};
 use super::problem::Problem;
-use crate::config::NodeConfig;
 use crate::observed::Observed;
 
 impl Api {
@@ -42,7 +41,7 @@ impl Api {
             "durable": status.durable,
             "snapshot_index": now.snapshot_index,
             "format": self.context.disk.usage().format,
-            "max_format": max_format(config),
+            "max_format": config.offered_format(),
             "voters": names(voters),
             "learners": names(learners),
             "observers": names(observers),
@@ -85,11 +84,6 @@ pub(crate) fn threat(now: &Observed) -> Level {
         Some(detail) if !detail.convictions().is_empty() => Level::Critical,
         Some(_) | None => Level::None,
     }
-}
-
-/// The highest disk format that this node offers.
-pub(super) fn max_format(config: &NodeConfig) -> u8 {
-    config.node.max_format.unwrap_or(u8::MAX).min(crate::disk::NEWEST_FORMAT)
 }
 
 pub(super) fn members(members: &Membership) -> Value {
