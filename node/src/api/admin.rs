@@ -125,7 +125,10 @@ impl Api {
             }
             Some(TransferRefusal::UnderWay(other)) if other == to => {}
             Some(TransferRefusal::UnderWay(other)) => {
-                return Err(Problem::conflict("refused", format!("a transfer to {other} is under way; try again later")));
+                return Err(Problem::conflict(
+                    "refused",
+                    format!("a transfer to {other} is under way; try again later"),
+                ));
             }
         }
         let now = self.until(|now| now.status.leader == Some(to)).await?;

@@ -37,7 +37,10 @@ pub(super) struct Budget {
 pub(super) struct Charge(Option<(Arc<AtomicUsize>, usize)>);
 
 /// Bytes that keep `T` alive until the connection has written them.
-struct Guarded<B, T>(B, #[expect(dead_code, reason = "only dropped")] T);
+struct Guarded<B, T> {
+    bytes: B,
+    _guard: T,
+}
 
 impl Budget {
     pub(super) fn new(limit: usize) -> Self {
@@ -71,13 +74,13 @@ impl Drop for Charge {
 
 impl<B: AsRef<[u8]>, T> AsRef<[u8]> for Guarded<B, T> {
     fn as_ref(&self) -> &[u8] {
-        self.0.as_ref()
+        self.bytes.as_ref()
     }
 }
 
 /// Drops `guard` when the last copy of the bytes is gone.
 pub(super) fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
-    Bytes::from_owner(Guarded(bytes, guard))
+    Bytes::from_owner(Guarded { bytes, _guard: guard })
 }
 
 impl Api {
@@ -96,7 +99,8 @@ impl Api {
             while !body.is_end_stream()
                 && let Some(frame) = body.frame().await
             {
-                let frame = frame.map_err(|_| Problem::malformed("the body is incomplete or its chunks are invalid"))?;
+                let frame =
+                    frame.map_err(|_| Problem::malformed("the body is incomplete or its chunks are invalid"))?;
                 let Some(data) = frame.data_ref() else { continue };
                 if bytes.len() + data.len() > limit {
                     return Err(Problem::too_large("this body", limit));
@@ -124,7 +128,11 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T,
         return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
     }
     serde_json::from_slice(bytes).map_err(|error| {
-        Problem::malformed(format!("the body is invalid at line {}, column {}; send {shape}", error.line(), error.column()))
+        Problem::malformed(format!(
+            "the body is invalid at line {}, column {}; send {shape}",
+            error.line(),
+            error.column()
+        ))
     })
 }
 

@@ -210,7 +210,8 @@ impl Client {
             let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
             connection.send(Request::get("/raft/status"), Bytes::new(), MAX_ANSWER_BYTES).await
         };
-        let answer = timeout(CONNECT_TIMEOUT, ask).await.map_err(|_| "no answer in time")?.map_err(|e| e.to_string())?;
+        let answer =
+            timeout(CONNECT_TIMEOUT, ask).await.map_err(|_| "no answer in time")?.map_err(|e| e.to_string())?;
         let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
         status.ok_or_else(|| format!("it answered {}", answer.status()))
     }
@@ -224,7 +225,9 @@ impl Client {
             let is_new = self.session.is_none();
             let (session, last) = match self.session.take() {
                 Some(session) => session,
-                None => (parse::<Opened>(&self.call(&Call::new(Kind::Read, Method::POST, "/sessions")).await?)?.session, 1),
+                None => {
+                    (parse::<Opened>(&self.call(&Call::new(Kind::Read, Method::POST, "/sessions")).await?)?.session, 1)
+                }
             };
             self.session = Some((session, last + 1));
             let (session, body) = (self.session.clone(), body.clone());
@@ -313,7 +316,11 @@ impl<'a> Call<'a> {
     }
 }
 
-async fn within<T>(time: Duration, was_sent: bool, step: impl Future<Output = std::io::Result<T>>) -> Result<T, Broken> {
+async fn within<T>(
+    time: Duration,
+    was_sent: bool,
+    step: impl Future<Output = std::io::Result<T>>,
+) -> Result<T, Broken> {
     let done = timeout(time, step).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
     done.map_err(|error| Broken { was_sent, reason: error.to_string() })
 }

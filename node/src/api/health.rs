@@ -56,8 +56,7 @@ impl Api {
         };
         let worst = checks.iter().map(|check| check.status).max();
         let [consensus, replication, connectivity, capacity] = checks;
-        let checks =
-            json!({ "consensus": consensus, "replication": replication, "connectivity": connectivity, "capacity": capacity });
+        let checks = json!({ "consensus": consensus, "replication": replication, "connectivity": connectivity, "capacity": capacity });
         let mut response = body::json(&json!({ "status": worst, "checks": checks }));
         if worst == Some(Health::Critical) {
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
@@ -96,7 +95,8 @@ impl Api {
             |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
         let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
         let has_quorum = |voters: &[NodeId]| {
-            voters.is_empty() || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
+            voters.is_empty()
+                || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
         };
         let missing: Vec<_> = now.members.members().filter(|node| !reaches(node)).collect();
         let missing = status::names(&missing).join(", ");
@@ -127,7 +127,8 @@ impl Api {
 fn replication(now: &Observed) -> Check {
     let status = &now.status;
     let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
-    let lags = status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
+    let lags =
+        status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
     if uncommitted > MAX_LAG {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
     } else if apply_lag(now) > MAX_LAG {

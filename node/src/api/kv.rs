@@ -82,7 +82,9 @@ impl Api {
             Some(_) => return Err(Problem::malformed("consistency must be linearizable, lease or stale")),
         };
         let read = self.in_time(self.context.node.read(key, how)).await??;
-        let Some(value) = read.value else { return Err(Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")) };
+        let Some(value) = read.value else {
+            return Err(Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value"));
+        };
         let bytes = encode(&Answer::Found { index: read.index.0, value: &value }, value.len());
         let charge = self.bodies.take(bytes.capacity())?;
         Ok(respond(bytes, charge))
@@ -125,8 +127,11 @@ impl Api {
         let is_get = matches!(operation, Operation::Get { .. });
         let executed = self.in_time(self.context.node.execute(operation, session)).await??;
         let (index, term, value) = (executed.index.0, executed.term.0, executed.value.as_deref());
-        let answer =
-            if is_get { Answer::Ordered { index, term, value } } else { Answer::Written { index, term, previous: value } };
+        let answer = if is_get {
+            Answer::Ordered { index, term, value }
+        } else {
+            Answer::Written { index, term, previous: value }
+        };
         let bytes = encode(&answer, value.map_or(0, str::len));
         // A get changes nothing, so it can still be refused.
         let charge = if is_get { self.bodies.take(bytes.capacity())? } else { self.bodies.overdraw(bytes.capacity()) };
@@ -206,6 +211,8 @@ fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
             let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
             Ok(Some(InSession { session, number, acknowledged }))
         }
-        _ => Err(Problem::malformed("send Session with a Request-Number from 2; Acknowledged must be below that number")),
+        _ => {
+            Err(Problem::malformed("send Session with a Request-Number from 2; Acknowledged must be below that number"))
+        }
     }
 }

@@ -122,7 +122,8 @@ async fn open(api: &Api, route: Open) -> Result<Response, Problem> {
 }
 
 fn unknown(api: &Api, path: &str, head: &Parts) -> Response {
-    let methods: Vec<_> = OPERATIONS.iter().filter(|(_, known, _)| *known == path).map(|(method, ..)| *method).collect();
+    let methods: Vec<_> =
+        OPERATIONS.iter().filter(|(_, known, _)| *known == path).map(|(method, ..)| *method).collect();
     let respond = |problem: Problem| problem.into_response(&api.context.peers, &head.uri);
     if methods.is_empty() {
         return respond(Problem::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json"));

@@ -99,7 +99,8 @@ impl Visit for Line {
 }
 
 fn rfc3339(unix_us: u64) -> String {
-    let at = time::UtcDateTime::from_unix_timestamp_nanos(i128::from(unix_us) * 1_000).unwrap_or(time::UtcDateTime::MAX);
+    let at =
+        time::UtcDateTime::from_unix_timestamp_nanos(i128::from(unix_us) * 1_000).unwrap_or(time::UtcDateTime::MAX);
     let ((year, month, day), (hour, minute, second, micro)) = (at.to_calendar_date(), at.as_hms_micro());
     format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micro:06}Z", u8::from(month))
 }

@@ -79,7 +79,8 @@ impl Exporter {
             Some(connection) => connection,
             None => Connection::open(&self.endpoint, None).await.map_err(|error| error.to_string())?,
         };
-        let (resource, scope) = (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
+        let (resource, scope) =
+            (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
         if !spans.is_empty() {
             let spans: Vec<_> = spans.iter().map(|span| self.span(span)).collect();
             let scopes = json!([{ "scope": scope, "spans": spans }]);
@@ -113,9 +114,7 @@ impl Exporter {
         let id = |kind: u8, number: u64| format!("{:016x}", self.ids.hash_one((kind, number)).max(1));
         let root = id(0, span.trace);
         let (own, parent) = if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
-        let number = |(key, value): &(&str, u64)| {
-            json!({ "key": key, "value": { "intValue": i64::try_from(*value).unwrap_or(i64::MAX).to_string() } })
-        };
+        let number = |(key, value): &(&str, u64)| json!({ "key": key, "value": { "intValue": i64::try_from(*value).unwrap_or(i64::MAX).to_string() } });
         json!({
             "traceId": id(2, span.trace) + &id(3, span.trace),
             "spanId": own,
@@ -132,7 +131,8 @@ impl Exporter {
 
 async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<(), String> {
     let request = Request::post(path).header(CONTENT_TYPE, "application/json");
-    let answer = connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
+    let answer =
+        connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
     if answer.status().is_success() { Ok(()) } else { Err(format!("{path} answered {}", answer.status())) }
 }
 
@@ -149,7 +149,8 @@ fn metric(metric: &Metric, (start_us, now_us): (u64, u64)) -> Json {
         }
         Value::Gauge(value) => ("gauge", json!({ "dataPoints": [point(json!({ "asDouble": value }))] })),
         Value::Gauges(label, values) => {
-            let points = values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
+            let points =
+                values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
             ("gauge", json!({ "dataPoints": points.map(point).collect::<Vec<_>>() }))
         }
         Value::Latency(counts, sum) => {

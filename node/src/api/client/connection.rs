@@ -30,7 +30,9 @@ impl Connection {
         let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
         let (tls, port) = match url.scheme_str() {
             Some("http") => (None, 80),
-            Some("https") => (Some(tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?), 443),
+            Some("https") => {
+                (Some(tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?), 443)
+            }
             _ => return Err(invalid("a URL starts with http:// or https://")),
         };
         let authority = url.authority().ok_or_else(|| invalid("this URL has no host"))?;
