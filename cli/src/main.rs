@@ -7,6 +7,7 @@ mod exhaust;
 mod explore;
 mod failure;
 mod figure;
+mod native;
 mod number;
 mod operator;
 mod reference;
@@ -58,6 +59,8 @@ enum Command {
     Exhaust(exhaust::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
+    #[command(flatten)]
+    Native(native::Command),
 }
 
 fn main() -> ExitCode {
@@ -74,6 +77,7 @@ fn main() -> ExitCode {
         Command::Exhaust(arguments) => exhaust::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
+        Command::Native(command) => native::run(command),
     };
     done.unwrap_or_else(|failure| failure.report())
 }

@@ -151,7 +151,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 
 /// Writes the folder of one more node, with the next id and the role `joining`, and returns its `node.toml`.
 ///
-/// The host defaults to that of the newest member. The files of other nodes stay as they are; `client.toml` gets
+/// The host may be left out if all members share one. The files of other nodes stay as they are; `client.toml` gets
 /// the new endpoint.
 ///
 /// # Errors
@@ -167,6 +167,10 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf
     });
     let unusable = || KeysError::Input(format!("{} was edited and gives no base port; restore it", record.display()));
     let (id, last_host, base, tls) = next.ok_or_else(unusable)?;
+    let shares = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
+    if host.is_none() && !cluster.members.iter().all(shares) {
+        return Err(KeysError::Input("the members have different hosts; name the new one with --host".into()));
+    }
     let (host, key) = (host.unwrap_or(last_host), SecretKey::generate()?);
     let member = member(id, host, base, tls || !files::is_loopback(host), key.public())?;
     let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };

@@ -22,6 +22,7 @@ fn each_node_gets_its_host_ports_zone_and_role() {
     assert_eq!((own.zone.as_deref(), own.role), (Some("x"), Role::Observer));
     assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
     assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
+    assert!(matches!(add(dir.path(), None, None), Err(KeysError::Input(_))), "no host is shared");
 }
 
 #[cfg(unix)]

@@ -1,0 +1,208 @@
+//! `quorumscope cluster`: a whole cluster on this machine, as one `quorumscope node` process for each node.
+//!
+//! Each node's standard input is a pipe from this process, and the node stops when the pipe closes. The kernel closes
+//! it even if this process is killed, so no node outlives it. A node that exits is not restarted.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::time::{Duration, Instant};
+
+use quorumscope_node::config::NodeConfig;
+use quorumscope_node::keys;
+use rustix::process::{Signal, getpid, kill_process};
+use tokio::net::TcpStream;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
+
+use super::keys::{Shape, failure};
+use crate::failure::Failure;
+
+/// Set for a node that this command started.
+const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
+
+/// How often this command looks at its nodes.
+const POLL: Duration = Duration::from_millis(50);
+
+/// A node that has not stopped after this time is killed.
+const GRACE: Duration = Duration::from_secs(10);
+
+const EXAMPLES: &str = "Examples:
+  quorumscope cluster --dir one --nodes 1
+  quorumscope cluster --dir three
+  quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
+  quorumscope cluster --dir seven --nodes 5 --observers 2";
+
+/// Run a cluster of node processes on this machine, until Ctrl-C
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    /// The cluster's folder. If it holds a cluster, that one starts again and the other options have no effect
+    #[arg(long)]
+    dir: PathBuf,
+    #[command(flatten)]
+    shape: Shape,
+}
+
+struct Process {
+    config: NodeConfig,
+    log: PathBuf,
+    child: Child,
+}
+
+/// Dropping it stops the nodes.
+#[derive(Default)]
+struct Processes(Vec<Process>);
+
+/// In a node that this command started: turns the end of standard input into SIGTERM.
+pub fn follow_supervisor() {
+    if std::env::var_os(SUPERVISED).is_some() {
+        std::thread::spawn(|| {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            let _ = kill_process(getpid(), Signal::TERM);
+        });
+    }
+}
+
+/// Creates the cluster if the folder holds none, and runs it.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let dir = &arguments.dir;
+    if dir.join("cluster.toml").exists() {
+        say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
+    } else {
+        // Only a new cluster is formatted. A node that lost its folder must not vote again under its old id.
+        keys::generate(dir, &arguments.shape.plan()).map_err(failure)?.iter().try_for_each(|file| format(file))?;
+    }
+    let files = keys::node_files(dir).map_err(failure)?;
+    if files.is_empty() {
+        return Err(Failure::input(format!("{} holds no node's folder; choose a new --dir", dir.display())));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(environment)?;
+    let mut processes = Processes::default();
+    runtime.block_on(async {
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(environment)?;
+        let mut terminate = signal(SignalKind::terminate()).map_err(environment)?;
+        tokio::select! {
+            _ = interrupt.recv() => Ok(ExitCode::SUCCESS),
+            _ = terminate.recv() => Ok(ExitCode::SUCCESS),
+            failure = processes.supervise(dir, &files) => failure,
+        }
+    })
+}
+
+impl Processes {
+    async fn supervise(&mut self, dir: &Path, files: &[PathBuf]) -> Result<ExitCode, Failure> {
+        let configs = files.iter().map(|file| prepare(file)).collect::<Result<Vec<_>, _>>()?;
+        for (file, config) in files.iter().zip(configs) {
+            self.0.push(Process::spawn(file, config)?);
+        }
+        for process in &mut self.0 {
+            process.listening().await?;
+        }
+        self.announce(dir);
+        while !self.0.is_empty() {
+            sleep(POLL).await;
+            self.0.retain_mut(|process| process.ended().inspect(|how| say(how)).is_none());
+        }
+        Err(Failure::environment("all nodes have stopped; their logs say why"))
+    }
+
+    fn announce(&self, dir: &Path) {
+        for Process { config, log, child } in &self.0 {
+            let Some(member) = config.cluster.member(config.node.id) else { continue };
+            let zone = member.zone.as_ref().map(|zone| format!("  zone {zone}")).unwrap_or_default();
+            let (role, pid) = (member.role.name(), child.id());
+            say(&format!("{}  {}  {role:8}{zone}  pid {pid}  log {}", member.id, member.api, log.display()));
+        }
+        let client = dir.join("client.toml");
+        let client = client.display();
+        say(&format!("\nTry, in another terminal:\n  quorumscope kv set x 1 --config {client}"));
+        say(&format!("  quorumscope admin status --config {client}\nCtrl-C stops the nodes and keeps their data."));
+    }
+}
+
+impl Drop for Processes {
+    fn drop(&mut self) {
+        self.0.iter_mut().for_each(|process| drop(process.child.stdin.take()));
+        let deadline = Instant::now() + GRACE;
+        for Process { child, .. } in &mut self.0 {
+            while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
+                std::thread::sleep(POLL);
+            }
+            // Both do nothing to a process that has ended.
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+    }
+}
+
+impl Process {
+    fn spawn(file: &Path, config: NodeConfig) -> Result<Self, Failure> {
+        let log = file.with_file_name("node.log");
+        let output = OpenOptions::new().create(true).append(true).open(&log);
+        let output = output.map_err(|error| Failure::writing(&log, &error))?;
+        let mut command = node(file)?;
+        command.stdout(output.try_clone().map_err(environment)?).stderr(output);
+        // In its own group the node gets one signal, through the pipe, and none from the terminal.
+        let child = command.env(SUPERVISED, "1").stdin(Stdio::piped()).process_group(0).spawn().map_err(environment)?;
+        Ok(Self { config, log, child })
+    }
+
+    async fn listening(&mut self) -> Result<(), Failure> {
+        while TcpStream::connect(self.config.node.listen_api).await.is_err() {
+            if let Some(how) = self.ended() {
+                return Err(Failure::environment(how));
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Says how the process ended, if it has.
+    fn ended(&mut self) -> Option<String> {
+        let status = self.child.try_wait().ok()??;
+        let log = if status.code().is_some_and(|code| code != 0) { std::fs::read(&self.log).ok() } else { None };
+        let reason = log.map(|log| format!(": {}", last_line(&log))).unwrap_or_default();
+        Some(format!("{} stopped ({status}){reason}; see {}", self.config.node.id, self.log.display()))
+    }
+}
+
+/// Loads a node's configuration, and checks that no other process would answer in its place.
+fn prepare(file: &Path) -> Result<NodeConfig, Failure> {
+    let config = NodeConfig::load(file).map_err(|error| Failure::input(error.to_string()))?;
+    for address in [config.node.listen_api, config.node.listen_peer] {
+        std::net::TcpListener::bind(address).map_err(|error| {
+            let fix = "stop the process that uses it, or choose a new --dir and another --port";
+            Failure::environment(format!("{} cannot listen on {address}: {error}; {fix}", config.node.id))
+        })?;
+    }
+    Ok(config)
+}
+
+fn format(file: &Path) -> Result<(), Failure> {
+    let output = node(file)?.arg("--init").output().map_err(environment)?;
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(Failure::environment(format!("cannot format the data of {}: {}", file.display(), last_line(&output.stderr))))
+}
+
+fn node(file: &Path) -> Result<Command, Failure> {
+    let mut command = Command::new(std::env::current_exe().map_err(environment)?);
+    command.args(["node", "--config"]).arg(file);
+    Ok(command)
+}
+
+fn last_line(output: &[u8]) -> String {
+    String::from_utf8_lossy(output).lines().last().unwrap_or_default().trim_start_matches("quorumscope: ").to_owned()
+}
+
+/// The cluster keeps running if its output is closed.
+fn say(line: &str) {
+    let _ = writeln!(io::stdout(), "{line}");
+}
+
+fn environment(error: io::Error) -> Failure {
+    Failure::environment(format!("cannot run the nodes: {error}"))
+}

@@ -1,0 +1,148 @@
+//! `quorumscope keys`: certificates, configuration files and tokens for a cluster.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorumscope_node::config::{ProtocolKind, parse_duration};
+use quorumscope_node::keys::{self, KeysError, Plan};
+use quorumscope_node::token::Operation;
+
+use crate::failure::Failure;
+
+/// Make the keys, certificates, configuration files and tokens of a cluster
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Write a new cluster: one folder for each node, and the operator's keys. Never overwrites a file
+    Generate {
+        /// The folder to write
+        #[arg(long)]
+        dir: PathBuf,
+        #[command(flatten)]
+        shape: Shape,
+        /// The DNS name or IP address of all nodes
+        #[arg(long, default_value = "127.0.0.1")]
+        host: String,
+        /// One host for each node, separated by commas
+        #[arg(long, value_delimiter = ',', conflicts_with = "host")]
+        hosts: Vec<String>,
+    },
+    /// Write the folder of one more node, with the next id
+    Add {
+        /// The folder from `keys generate`
+        #[arg(long)]
+        dir: PathBuf,
+        /// The node's DNS name or IP address [default: the host that all members share]
+        #[arg(long)]
+        host: Option<String>,
+        /// The node's zone
+        #[arg(long)]
+        zone: Option<String>,
+    },
+    /// Print a token for the REST API
+    Token {
+        /// The folder from `keys generate`
+        #[arg(long)]
+        dir: PathBuf,
+        /// The bearer's name
+        #[arg(long)]
+        subject: String,
+        /// The allowed operations, separated by commas: get, set, delete, admin
+        #[arg(long, value_delimiter = ',', required = true)]
+        allow: Vec<Operation>,
+        /// Allow only keys that begin so; may be repeated [default: all keys]
+        #[arg(long)]
+        prefix: Vec<String>,
+        /// How long the token is valid, such as 30m, 24h or 90d
+        #[arg(long, default_value = "24h", value_parser = parse_duration)]
+        expires: Duration,
+    },
+}
+
+/// The options that describe a new cluster.
+#[derive(Debug, clap::Args)]
+pub struct Shape {
+    /// The number of voters [default: 3, or 4 for pbft, hotstuff and hybrid]
+    #[arg(long)]
+    nodes: Option<u16>,
+    /// The number of observers, in addition to the voters
+    #[arg(long, default_value_t = 0)]
+    observers: u16,
+    /// Zones, separated by commas; the nodes take them in turn
+    #[arg(long, value_delimiter = ',')]
+    zones: Vec<String>,
+    /// An emulated one-way delay between zones, such as 40ms
+    #[arg(long, value_parser = parse_duration)]
+    latency: Option<Duration>,
+    /// raft, paxos, pbft, hotstuff or hybrid
+    #[arg(long, default_value = "raft")]
+    protocol: ProtocolKind,
+    /// Node K serves REST on this port + K, and peers on this port + 100 + K
+    #[arg(long, default_value_t = 7100)]
+    port: u16,
+}
+
+impl Shape {
+    /// The plan for this cluster on the loopback address.
+    pub fn plan(&self) -> Plan {
+        let Self { observers, latency, protocol, port, .. } = *self;
+        // Four is the smallest cluster that tolerates one liar.
+        let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
+        Plan { nodes, observers, zones: self.zones.clone(), protocol, port, latency, ..Plan::default() }
+    }
+}
+
+/// Runs a subcommand.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let text = match &arguments.command {
+        Command::Generate { dir, shape, host, hosts } => {
+            let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
+            let files = keys::generate(dir, &Plan { hosts, ..shape.plan() }).map_err(failure)?;
+            let starts: String = files.iter().map(|file| start(file)).collect();
+            format!(
+                "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
+                 Copy each node's folder to its machine. Format its data folder once, then start it:\n{starts}",
+                dir.display()
+            )
+        }
+        Command::Add { dir, host, zone } => {
+            let file = keys::add(dir, host.as_deref(), zone.as_deref()).map_err(failure)?;
+            let folder = file.parent().unwrap_or(dir);
+            format!(
+                "Wrote {}. Copy it to its machine, start the node, and add it to the cluster:\n{}  \
+                 quorumscope admin add {} --config {}\n",
+                folder.display(),
+                start(&file),
+                folder.file_name().unwrap_or_default().display(),
+                dir.join("client.toml").display()
+            )
+        }
+        Command::Token { dir, subject, allow, prefix, expires } => {
+            keys::token(dir, subject, allow, prefix, *expires).map_err(failure)? + "\n"
+        }
+    };
+    std::io::stdout()
+        .write_all(text.as_bytes())
+        .map_err(|error| Failure::writing(Path::new("standard output"), &error))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn start(file: &Path) -> String {
+    format!("  quorumscope node --config {0} --init && quorumscope node --config {0}\n", file.display())
+}
+
+/// Gives an error its exit code.
+pub fn failure(error: KeysError) -> Failure {
+    match error {
+        KeysError::Input(_) | KeysError::Exists(_) | KeysError::Config(_) => Failure::input(error.to_string()),
+        KeysError::File { path, error } => Failure::reading(&path, &error),
+        KeysError::Crypto(_) => Failure::environment(error.to_string()),
+    }
+}
