@@ -17,7 +17,9 @@ use crate::report;
 
 /// Show and change a running cluster
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 done, 1 a node or a leader is missing (status), 2 refused, 3 the cluster is unavailable.")]
+#[command(
+    after_help = "Exit codes: 0 done, 1 a node or a leader is missing (status), 2 refused, 3 the cluster is unavailable."
+)]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -76,7 +78,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let line = match &arguments.command {
             Command::Status { json } => return status(&client, *json).await,
-            Command::Add { node, observer } => change(&mut client, if *observer { "observe" } else { "add" }, *node).await?,
+            Command::Add { node, observer } => {
+                change(&mut client, if *observer { "observe" } else { "add" }, *node).await?
+            }
             Command::Promote { node } => change(&mut client, "promote", *node).await?,
             Command::Remove { node } => change(&mut client, "remove", *node).await?,
             Command::Transfer { node } => {
@@ -177,7 +181,8 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
 
 impl Row {
     fn into_json(self) -> Value {
-        let status = self.status.and_then(|status| if status.is_object() { Ok(status) } else { Err("not a node".into()) });
+        let status =
+            self.status.and_then(|status| if status.is_object() { Ok(status) } else { Err("not a node".into()) });
         let mut row = status.unwrap_or_else(|error| json!({ "role": "unreachable", "error": error }));
         row["endpoint"] = self.endpoint.into();
         row

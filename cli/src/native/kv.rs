@@ -92,7 +92,9 @@ impl Target {
             ca: self.ca.clone().or(file.ca),
         };
         if config.endpoints.is_empty() {
-            return Err(Failure::input("name a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint"));
+            return Err(Failure::input(
+                "name a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
+            ));
         }
         let client = Client::new(&config, self.timeout)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -1,7 +1,9 @@
 //! The commands that set up, run and use native nodes.
 
+mod admin;
 mod cluster;
 mod keys;
+mod kv;
 
 use std::process::ExitCode;
 
@@ -12,6 +14,8 @@ use crate::failure::Failure;
 pub enum Command {
     Keys(keys::Arguments),
     Cluster(cluster::Arguments),
+    Kv(kv::Arguments),
+    Admin(admin::Arguments),
 }
 
 /// Runs one of the commands.
@@ -20,5 +24,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     match command {
         Command::Keys(arguments) => keys::run(arguments),
         Command::Cluster(arguments) => cluster::run(arguments),
+        Command::Kv(arguments) => kv::run(arguments),
+        Command::Admin(arguments) => admin::run(arguments),
     }
 }

@@ -11,14 +11,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{HeaderMap, Request};
+use quorumscope_core::types::Incarnation;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 use super::client::{Client, Connection};
-use super::{Limits, serve_within};
+use super::{Context, Limits, serve_within};
 use crate::config::{ClientConfig, NodeConfig, ProtocolKind};
 use crate::daemon::Daemon;
+use crate::disk::Disk;
+use crate::handle::Handle;
+use crate::peers::Peers;
 use crate::keys::{self, Plan, SecretKey};
 use crate::token::{Capability, Operation};
 
@@ -110,11 +114,16 @@ impl Cluster {
         send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
     }
 
-    /// Serves the first node on a second port, under these limits.
+    /// Serves a single node on a second port, under these limits.
     async fn limited(&self, limits: Limits) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(serve_within(listener, self.daemons[0].as_ref().unwrap().context().clone(), limits));
+        let mut config = self.configs[0].clone();
+        config.node.listen_peer.set_port(0);
+        let (peers, _) = Peers::start(&config, Incarnation(1)).await.unwrap();
+        let node = Handle::clone(self.daemons[0].as_ref().unwrap().node());
+        let context = Context { config: config.into(), node, peers, disk: Disk::default() };
+        tokio::spawn(serve_within(listener, context, limits));
         address
     }
 }
