@@ -1,0 +1,50 @@
+//! `quorumscope kv` and `quorumscope admin`, against a node in this process.
+
+use std::time::Duration;
+
+use quorumscope_node::Daemon;
+use quorumscope_node::config::NodeConfig;
+use quorumscope_node::keys::{self, Plan};
+
+use super::{folder, quorumscope, refused, text};
+
+#[test]
+fn kv_and_admin_print_results_and_keep_their_exit_codes() {
+    let dir = folder("clients");
+    let files = keys::generate(&dir, &Plan { nodes: 1, ..Plan::default() }).unwrap();
+    let mut config = NodeConfig::load_with(&files[0], []).unwrap();
+    config.node.listen_api.set_port(0);
+    config.node.listen_peer.set_port(0);
+    (config.node.segment_bytes, config.consensus.request_timeout) = (Some(1 << 20), Some(Duration::from_secs(60)));
+    Daemon::init(&config).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let daemon = runtime.block_on(Daemon::start(config)).unwrap();
+    let [client, backup] = ["client.toml", "backup"].map(|name| dir.join(name).display().to_string());
+    let endpoint = format!("http://{}", daemon.api());
+    let target = ["--config", &client, "--endpoint", &endpoint, "--timeout", "60s"];
+    let run = |words: &[&str], code: i32| {
+        let output = quorumscope(&[words, &target].concat());
+        assert_eq!(output.status.code(), Some(code), "{words:?}: {}", text(&output.stderr));
+        text(&output.stdout)
+    };
+
+    assert!(run(&["kv", "set", "a/b", "-1"], 0).starts_with("set at index "));
+    assert_eq!(run(&["kv", "get", "a/b"], 0), "-1\n");
+    assert!(run(&["kv", "delete", "a/b"], 0).starts_with("deleted"));
+    assert_eq!(run(&["kv", "get", "a/b"], 1), "");
+    assert!(refused(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
+
+    assert_eq!(run(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
+    let status = run(&["admin", "status"], 1);
+    let rows: Vec<Vec<_>> = status.lines().map(|line| line.split_whitespace().take(2).collect()).collect();
+    assert_eq!(rows, [["NODE", "ROLE"], ["n1", "leader"], ["n2", "unreachable"]]);
+    assert_eq!(run(&["admin", "remove", "n2"], 0), "voters: n1\n");
+    run(&["admin", "status"], 0);
+    run(&["admin", "transfer", "n2"], 2);
+    run(&["admin", "backup", &backup], 0);
+    quorumscope_node::backup::decode(&std::fs::read(&backup).unwrap()).unwrap();
+    run(&["admin", "backup", &backup], 2);
+
+    runtime.block_on(daemon.stop());
+    run(&["admin", "status"], 3);
+}
