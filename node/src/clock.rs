@@ -12,13 +12,14 @@ use quorumscope_core::types::{Mono, Now, Time, Wall};
 pub struct Clock {
     started: Mono,
     started_at: Time,
+    epoch_unix_us: u64,
 }
 
 impl Clock {
     /// A clock whose global time counts from this moment of unix time.
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
-        Self { started: mono(), started_at: Time(unix_now_us().saturating_sub(epoch_unix_us)) }
+        Self { started: mono(), started_at: Time(unix_now_us().saturating_sub(epoch_unix_us)), epoch_unix_us }
     }
 
     /// Both readings for one step.
@@ -31,6 +32,11 @@ impl Clock {
     #[must_use]
     pub fn global(&self, mono: Mono) -> Time {
         self.started_at + (mono - self.started)
+    }
+
+    /// A reading of the monotonic clock in microseconds of unix time.
+    pub(crate) fn unix_us(&self, mono: Mono) -> u64 {
+        self.epoch_unix_us.saturating_add(self.global(mono).0)
     }
 
     /// How long until the monotonic clock shows `deadline`.

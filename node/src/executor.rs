@@ -4,36 +4,38 @@
 //! [`Output`]. It holds messages until their write is durable, applies entries in order, and stops a node whose
 //! invariant broke. It produces the same records as the simulator.
 //!
-//! This file handles inputs. Read `effects` next, then `output`.
+//! This file handles inputs. Read `effects` next, then `output` and `state`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use quorumscope_core::client::request::Bundle;
 use quorumscope_core::edge;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outcome, ReadRequest};
-use quorumscope_core::protocols::raft::{Log, Raft};
+use quorumscope_core::protocols::raft::Log;
 use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable};
-use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::storage::{DiskImage, Write};
-use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Term, Ticket, Time, Wall};
-use quorumscope_core::wire::Frame;
+use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Ticket, Time, Wall};
 
 use crate::clock::Clock;
+use crate::signatures::Keys;
 
 mod effects;
 mod output;
+mod state;
 
 use effects::names_edges;
 pub use output::Report;
-use output::State;
-pub(crate) use output::{FinishedSnapshot, Output};
+pub(crate) use output::{Outgoing, Output};
+pub(crate) use state::{FinishedSnapshot, State};
 
-/// A log of this size takes no more commands until a snapshot shortens it: a node's whole state must fit into one
-/// frame, and what is not committed stays in the log.
+/// A frame of the relay holds this much of a log. The relay's clients may not fill a log beyond it, and observers of a
+/// longer log see only its end.
 const MAX_LOG_BYTES: u64 = 3 << 20;
 
 /// What one entry weighs beside its payload.
@@ -41,16 +43,6 @@ const ENTRY_BYTES: u64 = 64;
 
 /// A machine's clock runs as fast as global time, as far as anybody here can tell.
 const TRUE_RATE_PPM: u32 = 1_000_000;
-
-/// A message that waits for its write.
-#[derive(Debug)]
-struct Waiting<M> {
-    id: RecordId,
-    cause: RecordId,
-    to: NodeId,
-    message: M,
-    after: Ticket,
-}
 
 /// One running node, without its surroundings.
 #[derive(Debug)]
@@ -60,71 +52,88 @@ pub(crate) struct Executor<P: Recordable> {
     clock: Clock,
     protocol: P,
     effects: EffectsOf<P>,
+    /// `None` under a protocol without signatures.
+    keys: Option<Keys>,
     hard: P::Hard,
     log: Log,
     /// The newest snapshot, durable or being written.
     snapshot: Option<Arc<Snapshot>>,
-    machine: Arc<Sessions<KeyValue>>,
+    machine: Sessions<KeyValue>,
     applied: LogIndex,
-    /// The machine's next expiry, as the protocol was last told.
+    /// The members as of `applied`.
+    members: Membership,
+    /// The machine's next expiry and its number of convictions, as the protocol last heard them.
     expiry: Option<Wall>,
+    convictions: usize,
     durable: Option<Ticket>,
-    waiting: VecDeque<Waiting<P::Message>>,
+    /// Messages that wait for their write.
+    waiting: VecDeque<(Ticket, Outgoing<P::Message>)>,
+    /// The last recorded status.
     status: NodeStatus,
-    broken: bool,
+    /// Why the node has stopped.
+    broken: Option<String>,
     /// Whether it started with a store that was never formatted, or was lost.
     new_disk: bool,
     /// Reading of the machine's clock at the last step.
     real: Mono,
     /// How far the node's own clock was moved ahead of it, by hand.
     ahead: Span,
+    /// Whether it makes records. They cost more than the protocol does.
+    watched: bool,
     sequence: u64,
-    records: Vec<Record>,
-    writes: Vec<Write<P::Hard>>,
-    frames: Vec<Frame>,
-    to_make: Option<State>,
-    /// What an operator was told since it was last asked something.
+    pub(crate) output: Output<P>,
+    /// The answer to the operator's last request.
     answered: Option<OperatorAnswer>,
     /// The part of the state that an edge needs; it is made in place, as long as nodes have no edges by hand.
     projected: Option<Input<P::Message>>,
-    /// Whether any configuration named an edge: from then on entries carry tags, which harm nobody.
+    /// Whether any configuration named an edge. From then on entries carry tags.
     tags: bool,
 }
 
 impl<P: Recordable> Executor<P> {
     /// Starts a node from what its store holds.
-    pub(crate) fn start(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, clock: Clock) -> Self {
+    pub(crate) fn start(
+        config: &P::Config,
+        node: NodeId,
+        image: &DiskImage<P::Hard>,
+        seed: u64,
+        clock: Clock,
+        keys: Option<Keys>,
+        watched: bool,
+    ) -> Self {
         let now = clock.now();
         let mut executor = Self {
             node,
             incarnation: image.incarnation,
             clock,
             protocol: P::recover(config, node, image, seed, now),
-            effects: Effects::listening(),
+            effects: Effects::new(),
+            keys,
             hard: image.hard.clone(),
             log: Log::after(image.base, &image.log),
             snapshot: image.snapshot.clone(),
-            machine: Arc::default(),
+            machine: Sessions::default(),
             applied: LogIndex::ZERO,
+            members: image.first_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
             expiry: None,
+            convictions: 0,
             durable: None,
             waiting: VecDeque::new(),
             status: NodeStatus::default(),
-            broken: false,
+            broken: None,
             new_disk: image.format.is_none(),
             real: now.mono,
             ahead: Span(0),
+            watched: false,
             // Numbers must rise beyond those of earlier starts: no node records one each microsecond.
             sequence: clock.global(now.mono).0,
-            records: Vec::new(),
-            writes: Vec::new(),
-            frames: Vec::new(),
-            to_make: None,
+            output: Output::default(),
             answered: None,
             projected: None,
             tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
                 || image.log.iter().any(|entry| names_edges(entry)),
         };
+        executor.set_watched(watched);
         let (incarnation, mono) = (image.incarnation, now.mono);
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: executor.new_disk };
         let first = executor.record(None, body);
@@ -135,6 +144,12 @@ impl<P: Recordable> Executor<P> {
         executor
     }
 
+    /// Starts or stops recording.
+    pub(crate) fn set_watched(&mut self, watched: bool) {
+        self.watched = watched;
+        self.effects = if watched { Effects::listening() } else { Effects::new() };
+    }
+
     /// When it wants to be woken, on the machine's clock.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.deadline().map(|deadline| Mono(deadline.0.saturating_sub(self.ahead.0)))
@@ -142,32 +157,67 @@ impl<P: Recordable> Executor<P> {
 
     /// The same on the node's own clock.
     fn deadline(&self) -> Option<Mono> {
-        if self.broken { None } else { self.protocol.next_deadline() }
+        self.protocol.next_deadline().filter(|_| self.broken.is_none())
     }
 
-    /// Whether an invariant broke: the node is over.
-    pub(crate) fn is_broken(&self) -> bool {
-        self.broken
-    }
-
-    /// What is to be done now.
-    pub(crate) fn take_output(&mut self) -> Output<P::Hard> {
-        Output {
-            records: std::mem::take(&mut self.records),
-            writes: std::mem::take(&mut self.writes),
-            frames: std::mem::take(&mut self.frames),
-            snapshot: self.to_make.take(),
-        }
+    /// Why the node has stopped, if it has.
+    pub(crate) fn broken(&self) -> Option<&str> {
+        self.broken.as_deref()
     }
 
     /// A peer's message arrived; `id` names it.
     pub(crate) fn on_message(&mut self, from: NodeId, id: RecordId, message: P::Message) {
         let now = self.read_clock();
         let first = self.record(Some(id), Body::Delivered { message: id });
-        self.step(now, first, Input::Receive { from, message });
+        let protocol = &self.protocol;
+        if self.keys.as_mut().is_none_or(|keys| keys.hold(|claims| protocol.claims(from, &message, claims))) {
+            return self.step(now, first, Input::Receive { from, message });
+        }
+        self.output.forged += 1;
+        self.step(now, first, Input::Forged { from });
     }
 
-    /// A client's request arrived; `id` names it.
+    /// Signed requests arrived from a node, perhaps this one.
+    pub(crate) fn on_bundles(&mut self, from: NodeId, bundles: Vec<Arc<Bundle>>) {
+        let now = self.read_clock();
+        let first = self.record_proposed(bundles.iter().flat_map(|bundle| bundle.proposals()));
+        let protocol = &self.protocol;
+        let list = |claims: &mut _| bundles.iter().for_each(|bundle| protocol.request_claims(bundle, claims));
+        if from == self.node || self.keys.as_mut().is_some_and(|keys| keys.hold(list)) {
+            return self.step(now, first, Input::Requests(bundles));
+        }
+        self.output.forged += 1;
+        self.step(now, first, Input::Forged { from });
+    }
+
+    /// Commands of this node's own clients.
+    pub(crate) fn on_proposals(&mut self, mut proposals: Vec<Proposal>) {
+        let now = self.read_clock();
+        let first = self.record_proposed(proposals.iter());
+        if self.tags {
+            proposals.iter_mut().for_each(edge::tagged::<KeyValue>);
+        }
+        self.step(now, first, Input::Propose(proposals));
+    }
+
+    /// Reads of this node's own clients.
+    pub(crate) fn on_reads(&mut self, reads: Vec<ReadRequest>) {
+        let (now, mut first) = (self.read_clock(), self.next_id());
+        for read in &reads {
+            first = self.record(None, Body::Proposed { client: read.client, number: read.number });
+        }
+        self.step(now, first, Input::Read(reads));
+    }
+
+    /// Returns the last of the records.
+    fn record_proposed<'a>(&mut self, proposals: impl Iterator<Item = &'a Proposal>) -> RecordId {
+        let none = self.next_id();
+        proposals.fold(none, |_, Proposal { client, number, .. }| {
+            self.record(None, Body::Proposed { client: *client, number: *number })
+        })
+    }
+
+    /// A request of a client of the relay arrived; `id` names it.
     pub(crate) fn on_request(&mut self, id: RecordId, mut proposal: Proposal) {
         let now = self.read_clock();
         let delivered = self.record(Some(id), Body::Delivered { message: id });
@@ -213,19 +263,9 @@ impl<P: Recordable> Executor<P> {
         self.record(None, Body::ConditionChanged { text: text.into() });
     }
 
-    /// The process that runs the node proposes a command; nobody carries it here.
-    pub(crate) fn on_proposal(&mut self, proposal: Proposal) {
-        self.read_clock();
-        let (client, number, to) = (proposal.client, proposal.number, self.node);
-        let operation = "a command of the process".to_owned();
-        let asked = self.record(None, Body::Asked { client, number, to, operation, attempt: 1 });
-        self.record(Some(asked), Body::Departed { message: asked, arrives: None, duplicate: false });
-        self.on_request(asked, proposal);
-    }
-
-    /// An answer stays in the process.
-    pub(crate) fn on_answer_taken(&mut self, message: RecordId) {
-        self.record(Some(message), Body::Delivered { message });
+    /// An answer for a client of the relay leaves the node.
+    pub(crate) fn on_answer_sent(&mut self, message: RecordId) {
+        self.record(Some(message), Body::Departed { message, arrives: None, duplicate: false });
     }
 
     /// The clock may have reached the deadline.
@@ -260,8 +300,8 @@ impl<P: Recordable> Executor<P> {
         let now = self.read_clock();
         self.durable = self.durable.max(Some(ticket));
         let first = self.record(None, Body::Written { ticket });
-        while let Some(waiting) = self.waiting.pop_front_if(|waiting| waiting.after <= ticket) {
-            self.depart(waiting.id, waiting.cause, waiting.to, waiting.message, first);
+        while let Some((_, message)) = self.waiting.pop_front_if(|(after, _)| *after <= ticket) {
+            self.depart(message, first);
         }
         self.step(now, first, Input::Written(ticket));
     }
@@ -279,12 +319,6 @@ impl<P: Recordable> Executor<P> {
         let now = self.read_clock();
         let first = self.record(None, Body::SnapshotAsked);
         self.step(now, first, Input::TakeSnapshot);
-    }
-
-    /// The store has failed: what it holds is unknown, so the node is over.
-    pub(crate) fn on_store_failed(&mut self, error: &crate::store::StoreError) {
-        self.read_clock();
-        self.halt(None, &format!("the store failed: {error}"));
     }
 
     /// A message did not reach its receiver.
@@ -305,34 +339,75 @@ impl<P: Recordable> Executor<P> {
         if gap {
             self.record(None, Body::Gap { missing: None });
         }
+        let base = self.shown_base();
         let state = NodeState {
             incarnation: self.incarnation,
-            up: !self.broken,
+            up: self.broken.is_none(),
             status: self.protocol.node_status(),
             hard: self.hard.clone().into(),
-            log: self.log.iter().cloned().collect(),
-            base: self.log.base(),
+            log: self.log.iter().filter(|entry| entry.index > base.index).cloned().collect(),
+            base,
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()),
             new_disk: self.new_disk,
         };
         let first = self.record(None, Body::NodeState(Box::new(state)));
         self.record(Some(first), Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
         if self.applied > LogIndex::ZERO {
-            self.record(Some(first), Body::AppliedThrough { through: self.applied, state: self.machine.digest() });
+            self.record_applied(first);
         }
         if paused {
             self.record(Some(first), Body::Paused);
         }
     }
 
-    /// What an observer may know of it.
-    pub(crate) fn status(&self) -> &NodeStatus {
-        &self.status
+    /// The entry after which the log fits into a frame.
+    fn shown_base(&self) -> Base {
+        let mut bytes = 0;
+        let indexes = (self.log.base().index.0..=self.log.last_index().0).rev();
+        let too_much = indexes.filter_map(|index| self.log.get(LogIndex(index))).find(|entry| {
+            bytes += entry.payload.len() as u64 + ENTRY_BYTES;
+            bytes > MAX_LOG_BYTES
+        });
+        too_much.map_or(self.log.base(), |entry| Base { index: entry.index, term: entry.term })
     }
 
-    /// The term of the entry at `index` of its log.
-    pub(crate) fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.log.term_at(index)
+    /// Its status now.
+    pub(crate) fn status(&self) -> NodeStatus {
+        self.protocol.node_status()
+    }
+
+    pub(crate) fn log(&self) -> &Log {
+        &self.log
+    }
+
+    pub(crate) fn applied(&self) -> LogIndex {
+        self.applied
+    }
+
+    pub(crate) fn values(&self) -> &KeyValue {
+        self.machine.machine()
+    }
+
+    pub(crate) fn members(&self) -> &Membership {
+        &self.members
+    }
+
+    pub(crate) fn snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshot.as_ref()
+    }
+
+    /// What its store holds once all writes are durable, without the store's identity.
+    pub(crate) fn image(&self) -> DiskImage<P::Hard> {
+        let (hard, log) = (self.hard.clone(), self.log.iter().cloned().collect());
+        DiskImage { hard, log, base: self.log.base(), snapshot: self.snapshot.clone(), ..DiskImage::empty() }
+    }
+
+    /// The voter with most of a leader's log, which takes over when the leader stops.
+    pub(crate) fn heir(&self) -> Option<NodeId> {
+        let voters = &self.members.voters;
+        let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
+        // Only a leader knows how far the others are.
+        self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
     }
 
     /// What the node says of itself.
@@ -357,23 +432,24 @@ impl<P: Recordable> Executor<P> {
         Now { mono: self.real + self.ahead, wall: now.wall }
     }
 
-    fn record(&mut self, cause: Option<RecordId>, body: Body) -> RecordId {
+    fn next_id(&mut self) -> RecordId {
         self.sequence += 1;
-        let id = RecordId { origin: self.node, sequence: self.sequence };
-        let (at, node, mono) = (self.clock.global(self.real), Some(self.node), self.real + self.ahead);
-        self.records.push(Record { id, cause, at, node, mono, body });
-        id
+        RecordId { origin: self.node, sequence: self.sequence }
     }
-}
 
-impl Executor<Raft> {
-    /// To whom a leader would hand over that is to go: the voter with most of its log. Nobody but a voter that stays
-    /// can take over, however far it is, and one that is being sent a snapshot is far from it.
-    pub(crate) fn heir(&self) -> Option<NodeId> {
-        let voters = &self.protocol.membership().voters;
-        let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
-        // Only a leader knows how far the others are.
-        self.status.progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
+    fn record(&mut self, cause: Option<RecordId>, body: Body) -> RecordId {
+        self.record_with(cause, |_| body)
+    }
+
+    /// Makes the body only if the node is watched.
+    fn record_with(&mut self, cause: Option<RecordId>, body: impl FnOnce(&Self) -> Body) -> RecordId {
+        let id = self.next_id();
+        if self.watched {
+            let (at, node, mono) = (self.clock.global(self.real), Some(self.node), self.real + self.ahead);
+            let body = body(self);
+            self.output.records.push(Record { id, cause, at, node, mono, body });
+        }
+        id
     }
 }
 

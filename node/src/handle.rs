@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::executor::Report;
 use crate::observed::Observed;
-use crate::propose::{Asker, Placed, ProposeError};
+use crate::propose::{Placed, ProposeError};
 
 /// Sends requests to a node. Clones share the node.
 #[derive(Clone, Debug)]
@@ -92,8 +92,8 @@ pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
 pub(crate) enum Control {
     Execute(Operation, Option<InSession>, Caller<Executed>),
     Read(String, ReadHow, Caller<Executed>),
-    OpenSession(ClientId, Caller<Session>),
-    Propose(Proposal, Asker),
+    OpenSession(Caller<Session>),
+    Propose(Proposal, Caller<Placed>),
     Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
     State(oneshot::Sender<Arc<Snapshot>>),
     Transfer(NodeId, oneshot::Sender<Option<OperatorAnswer>>),
@@ -131,8 +131,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        let drawn = crate::entropy::random_seed().map_err(|_| ProposeError::Overloaded)?;
-        self.request(|caller| Control::OpenSession(session_client(drawn), caller)).await
+        self.request(Control::OpenSession).await
     }
 
     /// Proposes raw bytes, for a program that manages its own sessions. Raft and Paxos only.
@@ -214,17 +213,10 @@ impl Handle {
     }
 }
 
-/// Clients of sessions that a node opens on request have these top three bits.
-const SESSION_CLIENTS: u64 = 0b001 << 61;
-
-fn session_client(drawn: u64) -> ClientId {
-    ClientId(SESSION_CLIENTS | drawn >> 3)
-}
-
 impl Session {
     /// Whether [`Handle::open_session`] can have returned this session.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        self.client.0 >> 61 == SESSION_CLIENTS >> 61
+        crate::gateway::home(self.client).is_some()
     }
 }

@@ -3,7 +3,7 @@
 //! The node's task calls the [`Hooks`] after each step that changed something, so they must return quickly. It merges
 //! the changes of one step. Hooks cannot influence the node. Read the node's records to see every event.
 
-use quorumscope_core::record::{NodeStatus, Role};
+use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 /// What a program wants to hear of its node. Each method does nothing unless it is written.
@@ -29,35 +29,3 @@ pub trait Hooks: Send + 'static {
 pub struct NoHooks;
 
 impl Hooks for NoHooks {}
-
-/// Hooks, and what they were told last.
-pub(crate) struct Notifier<H> {
-    hooks: H,
-    last: NodeStatus,
-}
-
-impl<H: Hooks> Notifier<H> {
-    pub(crate) fn new(hooks: H) -> Self {
-        Self { hooks, last: NodeStatus::default() }
-    }
-
-    /// Tells what is different now.
-    pub(crate) fn look(&mut self, now: &NodeStatus) {
-        let NodeStatus { role, term, leader, commit, applied, .. } = *now;
-        let last = (self.last.role, self.last.term, self.last.leader, self.last.commit, self.last.applied);
-        (self.last.role, self.last.term, self.last.leader) = (role, term, leader);
-        (self.last.commit, self.last.applied) = (commit, applied);
-        if (last.0, last.1) != (role, term) {
-            self.hooks.on_state(role, term);
-        }
-        if last.2 != leader {
-            self.hooks.on_leader(leader, term);
-        }
-        if last.3 < commit {
-            self.hooks.on_commit(last.3, commit);
-        }
-        if last.4 < applied {
-            self.hooks.on_apply(last.4, applied);
-        }
-    }
-}

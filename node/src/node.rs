@@ -1,50 +1,69 @@
-//! A running node and its handle.
+//! A running node.
 //!
-//! A node has three tasks: the event loop, the writer and the link. Only the loop uses the executor. Killing a node
-//! drops all three, including unfinished writes. Only the store remains. Read `life` next.
+//! A node is an event loop and a writer thread. Killing it drops the loop and the writes that have not begun. Only the
+//! store remains. Read `life` next.
 
+use std::ops::Deref;
 use std::time::Duration;
 
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::OperatorAnswer;
-use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState};
+use bytes::Bytes;
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState, Raft};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::NodeId;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::clock::Clock;
-use crate::executor::{Executor, Report};
+use crate::executor::Executor;
+use crate::handle::{Control, Handle};
 use crate::hooks::{Hooks, NoHooks};
 use crate::link::{Address, Link};
-use crate::propose::{Asker, Placed, ProposeError};
+use crate::monitor::{Monitor, Tracing};
+use crate::peers::Peers;
+use crate::protocols::Native;
+use crate::signatures::Keys;
 use crate::store::{Store, StoreError};
-use crate::writer::{Written, write_batches};
+use crate::writer::{Writer, Written};
 
 mod life;
+pub(crate) mod packet;
+mod relay;
+mod requests;
 
-use life::EventLoop;
+use life::{EventLoop, Inboxes};
 
-/// Writes that wait for the store; beyond it the loop waits, which a store that works ends.
-const WRITE_QUEUE: usize = 1_024;
+/// Requests that wait for the event loop. Further callers wait for room.
+const CONTROL_QUEUE: usize = 4_096;
 
 /// What a node is started with.
 #[derive(Clone, Debug)]
-pub struct NodeSettings {
+pub struct NodeSettings<C = Config<AllOn>> {
     /// Which node.
     pub node: NodeId,
     /// Of which cluster; a store of another one is refused.
     pub cluster: u64,
     /// Settings of the cluster, the same on all nodes. Its voters are those that the store was formatted with; where
     /// they are others, the store's count, and [`Hooks::on_settings_differ`] says so.
-    pub config: Config<AllOn>,
-    /// Where to meet the others.
-    pub relay: Address,
+    pub config: C,
+    /// The relay that receives its records. It also carries its messages, unless the node has direct links.
+    pub relay: Option<Address>,
     /// For its own random choices; differs between nodes and between starts.
     pub seed: u64,
     /// Its clocks.
     pub clock: Clock,
+}
+
+/// What a daemon adds to a node.
+pub(crate) struct Extras {
+    pub(crate) hooks: Box<dyn Hooks>,
+    pub(crate) peers: Option<(Peers, mpsc::Receiver<(NodeId, Bytes)>)>,
+    /// `Some` under a Byzantine protocol.
+    pub(crate) keys: Option<Keys>,
+    pub(crate) tracing: Option<Tracing>,
+    /// The first voters, as the settings name them.
+    pub(crate) voters: Vec<NodeId>,
+    /// How long a leader that stops waits for its successor.
+    pub(crate) patience: Duration,
 }
 
 /// Why a node does not start.
@@ -56,26 +75,18 @@ pub enum StartError {
     /// The store cannot be read, or is another node's.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The system refuses a thread.
+    #[error("the node cannot start its writer thread: {0}")]
+    Thread(std::io::ErrorKind),
 }
 
-/// A running node. Dropping it kills it.
+/// A running node. It dereferences to its [`Handle`]. Dropping it kills it.
 #[derive(Debug)]
 pub struct Node {
-    control: mpsc::Sender<Control>,
+    handle: Handle,
     task: JoinHandle<()>,
-}
-
-/// What its owner asks of a node.
-#[derive(Debug)]
-enum Control {
-    SetPaused(bool),
-    Timeout,
-    Snapshot,
-    Transfer(NodeId, oneshot::Sender<Option<OperatorAnswer>>),
-    Change(MembershipChange, oneshot::Sender<Option<OperatorAnswer>>),
-    Propose(Proposal, Asker),
-    Stop,
-    Report(oneshot::Sender<Report>),
+    written: watch::Receiver<Written>,
+    broken: watch::Receiver<Option<String>>,
 }
 
 impl Drop for Node {
@@ -84,8 +95,16 @@ impl Drop for Node {
     }
 }
 
+impl Deref for Node {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.handle
+    }
+}
+
 impl Node {
-    /// Starts a node from its store.
+    /// Starts a Raft node from its store. [`Daemon`](crate::Daemon) starts a node of any protocol from a configuration.
     ///
     /// # Errors
     /// The settings make no sense, or the store cannot be read or is another node's.
@@ -93,117 +112,96 @@ impl Node {
         Self::start_with(settings, store, NoHooks)
     }
 
-    /// Starts a node with hooks.
+    /// Starts a Raft node with hooks.
     ///
     /// # Errors
-    /// The settings make no sense, or the store cannot be read or is another node's.
+    /// As for [`Self::start`].
     pub fn start_with(
         settings: NodeSettings,
         mut store: impl Store<HardState>,
-        mut hooks: impl Hooks,
+        hooks: impl Hooks,
     ) -> Result<Self, StartError> {
         settings.config.validate()?;
         let image = store.open()?;
+        let patience = Duration::from_micros(settings.config.election_timeout.1.0);
+        let voters = settings.config.voters.clone();
+        let extras = Extras { hooks: Box::new(hooks), peers: None, keys: None, tracing: None, voters, patience };
+        Self::launch::<Raft>(settings, store, &image, extras)
+    }
+
+    /// Starts a node from the image that its store gave when it was opened.
+    pub(crate) fn launch<P: Native>(
+        settings: NodeSettings<P::Config>,
+        store: impl Store<P::Hard>,
+        image: &DiskImage<P::Hard>,
+        extras: Extras,
+    ) -> Result<Self, StartError> {
         let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
+        let Extras { mut hooks, peers, keys, tracing, voters, patience } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
-        let mut executor = Executor::start(&config, node, &image, seed, clock);
-        if let Some(why) = other_members(&image, &config.voters) {
+        let signer = keys.as_ref().map(|keys| (cluster, keys.own.clone()));
+        let mut executor = Executor::<P>::start(&config, node, image, seed, clock, keys, relay.is_some());
+        if let Some(why) = other_members(image, &voters) {
+            tracing::warn!("{why}");
             executor.tell(&why);
             hooks.on_settings_differ(&why);
         }
-        let patience = Duration::from_micros(config.election_timeout.1.0);
-        let (control, controls) = mpsc::channel(16);
-        let task = tokio::spawn(async move {
-            let (writes, queued) = mpsc::channel(WRITE_QUEUE);
-            let (report, written) = watch::channel(Written::default());
-            // A node makes one snapshot at a time.
-            let (made, snapshots) = mpsc::channel(1);
-            let life = EventLoop::new(executor, clock, Link::keep(relay, seed), writes, made, hooks, patience);
-            tokio::select! {
-                () = life.run(controls, written, snapshots) => {}
-                () = write_batches(store, queued, report) => {}
-            }
-        });
-        Ok(Self { control, task })
+        let disk = store.disk();
+        let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
+        let (peers, packets) = peers.unzip();
+        let (control, controls) = mpsc::channel(CONTROL_QUEUE);
+        let (made, snapshots) = mpsc::unbounded_channel();
+        let life = EventLoop {
+            node,
+            clock,
+            gateway: crate::gateway::Gateway::new(node, seed),
+            monitor: Monitor::new(hooks, clock, tracing, seed),
+            applied: watch::Sender::new(executor.applied()),
+            broken: watch::Sender::new(None),
+            executor,
+            signer,
+            relay: relay.map(|address| relay::Relay::new(Link::keep(address, seed))),
+            peers,
+            writer,
+            disk,
+            made,
+            patience,
+            work: life::Work::default(),
+        };
+        let (handle, broken) = (Handle { control, applied: life.applied.subscribe() }, life.broken.subscribe());
+        let task = tokio::spawn(life.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
+        Ok(Self { handle, task, written, broken })
     }
 
-    /// Kills the node: nothing of it runs any more once this returns.
+    /// Kills the node. Once this returns, nothing of it runs and its store is free. A write that has begun finishes.
     pub async fn kill(mut self) {
         self.task.abort();
-        // Cancelled, which is what was asked for, or over already.
-        let _ = (&mut self.task).await;
+        self.ended().await;
     }
 
-    /// Ends the node in order: a leader hands its leadership over first, for which it takes no longer than the longest
-    /// election timeout, and what was begun to be written is durable once this returns.
+    /// Ends the node in order. A leader hands over first, for at most the longest election timeout. All writes are
+    /// durable once this returns.
     pub async fn stop(mut self) {
-        // Over already is what was asked for, as well.
-        if self.control.send(Control::Stop).await.is_ok() {
-            let _ = (&mut self.task).await;
-        }
+        // It may have ended already.
+        let _ = self.handle.control.send(Control::Stop).await;
+        self.ended().await;
     }
 
-    /// Proposes a command at this node and waits for its place in the log, and for its result where it is critical.
-    /// Clients of the process must have other names than those that come through the relay, and open their sessions
-    /// as they do. Dropping the future, or `within`, ends the waiting and not the command.
-    ///
-    /// # Errors
-    /// It was refused, or may still happen: [`ProposeError::is_refusal`] tells the one from the other.
-    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<Placed, ProposeError> {
-        let (ask, answer) = oneshot::channel();
-        let asked = async {
-            self.control.send(Control::Propose(proposal, ask)).await.map_err(|_| ProposeError::Stopped)?;
-            answer.await.map_err(|_| ProposeError::Stopped)?
-        };
-        tokio::time::timeout(within, asked).await.map_err(|_| ProposeError::TimedOut)?
+    async fn ended(&mut self) {
+        let _ = (&mut self.task).await;
+        while self.written.changed().await.is_ok() {}
     }
 
-    /// Whether it runs; it ends by itself only where an invariant or its store broke.
-    #[must_use]
-    pub fn is_running(&self) -> bool {
-        !self.task.is_finished()
-    }
-
-    /// Stops it from reacting, or lets it go on. False where it does not run.
-    pub async fn set_paused(&self, paused: bool) -> bool {
-        self.control.send(Control::SetPaused(paused)).await.is_ok()
-    }
-
-    /// Fires its timer now. False where it does not run.
-    pub async fn fire_timer(&self) -> bool {
-        self.control.send(Control::Timeout).await.is_ok()
-    }
-
-    /// Lets it make a snapshot now. False where it does not run.
-    pub async fn take_snapshot(&self) -> bool {
-        self.control.send(Control::Snapshot).await.is_ok()
-    }
-
-    /// Asks it to hand its leadership over: whether it does, or why not. `None` where it does not run.
-    pub async fn transfer(&self, to: NodeId) -> Option<OperatorAnswer> {
-        let (ask, answer) = oneshot::channel();
-        self.control.send(Control::Transfer(to, ask)).await.ok()?;
-        answer.await.ok()?
-    }
-
-    /// Requests a membership change. Returns its log position or the reason for refusal, or `None` if the node is not
-    /// running. The node's records show whether the change commits.
-    pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorAnswer> {
-        let (ask, answer) = oneshot::channel();
-        self.control.send(Control::Change(change, ask)).await.ok()?;
-        answer.await.ok()?
-    }
-
-    /// What it says of itself; `None` where it does not run.
-    pub async fn report(&self) -> Option<Report> {
-        let (ask, answer) = oneshot::channel();
-        self.control.send(Control::Report(ask)).await.ok()?;
-        answer.await.ok()
+    /// Waits until an invariant or the store breaks, and returns what broke. The node takes no more requests then.
+    pub async fn failure(&self) -> String {
+        let mut broken = self.broken.clone();
+        let fact = broken.wait_for(Option::is_some).await.ok().and_then(|fact| fact.clone());
+        fact.unwrap_or_else(|| "the event loop ended".into())
     }
 }
 
 /// What to say where the settings name other voters than those that the store was made with.
-fn other_members(image: &DiskImage<HardState>, named: &[NodeId]) -> Option<String> {
+fn other_members<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
     let first = image.first_members().filter(|first| first.voters != named)?;
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Some(format!(

@@ -1,20 +1,12 @@
-//! Proposals from the embedding program.
+//! The outcome of a proposal.
 //!
-//! A proposal returns its index and term, or an error that says whether the command may still commit. These answers do
-//! not pass through the relay.
-
-use std::collections::BTreeMap;
+//! A proposal returns its index and term, or an error that says whether the command may still commit.
 
 use bytes::Bytes;
-use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
-use tokio::sync::oneshot;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::store::StoreError;
-
-/// Commands of the process that wait at one node.
-const MAX_PENDING: usize = 1_024;
 
 /// A command's position in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,8 +43,8 @@ pub enum ProposeError {
     /// Refused: the same client has a request of the same number waiting here.
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
-    /// Refused: the disk is nearly full.
-    #[error("the disk is nearly full; delete keys or free space")]
+    /// Refused: the disk is nearly full, or the state has reached its quota.
+    #[error("the disk is nearly full, or the state is over 1 GiB; free space, or delete keys and take a snapshot")]
     DiskFull,
     /// Refused: the session has expired or never existed. An earlier attempt may have happened.
     #[error("the session is not open; open a new one")]
@@ -93,120 +85,19 @@ fn known(leader: Option<NodeId>) -> String {
     leader.map_or_else(|| "it knows no leader".into(), |leader| format!("the leader that it knows is {leader}"))
 }
 
-/// The channel for a proposal's outcome.
-pub(crate) type Asker = oneshot::Sender<Result<Placed, ProposeError>>;
-
-/// Commands of the process without an outcome; who was told early waits no more, and the outcome is still due.
-#[derive(Debug, Default)]
-pub(crate) struct Pending(BTreeMap<(ClientId, RequestNumber), Option<Asker>>);
-
-impl Pending {
-    /// Remembers who asked. False where the command must not be proposed; the asker knows why.
-    pub(crate) fn begin(&mut self, proposal: &Proposal, asker: Asker) -> bool {
-        let name = (proposal.client, proposal.number);
-        let refusal = match self.0.len() {
-            _ if self.0.contains_key(&name) => ProposeError::Waits,
-            MAX_PENDING.. => ProposeError::Overloaded,
-            _ => {
-                self.0.insert(name, Some(asker));
-                return true;
-            }
-        };
-        drop(asker.send(Err(refusal)));
-        false
-    }
-
-    /// The node is over, and nobody will be answered any more: all who wait are told why.
-    pub(crate) fn give_up(&mut self, why: &ProposeError) {
-        for asker in std::mem::take(&mut self.0).into_values().flatten() {
-            // The caller may have gone.
-            drop(asker.send(Err(why.clone())));
-        }
-    }
-
-    /// Takes an answer of the node. Returns false if it is for a remote client.
-    pub(crate) fn answer(
-        &mut self,
-        client: ClientId,
-        number: RequestNumber,
-        outcome: &Outcome,
-        term_at: impl Fn(LogIndex) -> Option<Term>,
-    ) -> bool {
-        let Some(asker) = self.0.remove(&(client, number)) else { return false };
-        if matches!(outcome, Outcome::Accepted { .. }) {
-            self.0.insert((client, number), None);
-        }
-        if let Some(asker) = asker {
-            // The caller may have gone.
-            drop(asker.send(placed(outcome, term_at)));
-        }
-        true
-    }
-}
-
-fn placed(outcome: &Outcome, term_at: impl Fn(LogIndex) -> Option<Term>) -> Result<Placed, ProposeError> {
+/// Converts a node's answer.
+pub(crate) fn placed(outcome: Outcome, term_at: impl Fn(LogIndex) -> Option<Term>) -> Result<Placed, ProposeError> {
     match outcome {
         Outcome::Applied { index, result } | Outcome::Read { index, result, .. } => {
-            Ok(Placed { index: *index, term: term_at(*index).unwrap_or_default(), result: Some(result.clone()) })
+            Ok(Placed { index, term: term_at(index).unwrap_or_default(), result: Some(result) })
         }
         Outcome::Replied(reply) => {
-            Ok(Placed { index: reply.index, term: reply.view, result: Some(reply.result.clone()) })
+            Ok(Placed { index: reply.index, term: term_at(reply.index).unwrap_or(reply.view), result: Some(reply.result) })
         }
-        Outcome::Accepted { index, term } => Ok(Placed { index: *index, term: *term, result: None }),
-        Outcome::NotLeader { leader } => Err(ProposeError::NotLeader { leader: *leader }),
+        Outcome::Accepted { index, term } => Ok(Placed { index, term, result: None }),
+        Outcome::NotLeader { leader } => Err(ProposeError::NotLeader { leader }),
         Outcome::Overloaded => Err(ProposeError::Overloaded),
-        Outcome::TooLarge { bytes, limit } => Err(ProposeError::TooLarge { bytes: *bytes, limit: *limit }),
+        Outcome::TooLarge { bytes, limit } => Err(ProposeError::TooLarge { bytes, limit }),
         Outcome::Unknown => Err(ProposeError::LeadershipLost),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use quorumscope_core::entry::{Class, Tags};
-
-    fn proposal(number: u64) -> Proposal {
-        let (client, number) = (ClientId(7), RequestNumber(number));
-        Proposal { client, number, class: Class::Relaxed, tags: Tags::new(), payload: Bytes::new() }
-    }
-
-    fn answer(pending: &mut Pending, number: u64, outcome: &Outcome) -> bool {
-        pending.answer(ClientId(7), RequestNumber(number), outcome, |_| Some(Term(3)))
-    }
-
-    #[test]
-    fn an_early_answer_is_told_and_the_outcome_after_it_stays_in_the_process() {
-        let mut pending = Pending::default();
-        let (asker, mut asked) = oneshot::channel();
-        assert!(pending.begin(&proposal(1), asker));
-        let (index, term) = (LogIndex(5), Term(3));
-        assert!(answer(&mut pending, 1, &Outcome::Accepted { index, term }));
-        assert_eq!(asked.try_recv().unwrap(), Ok(Placed { index, term, result: None }));
-        assert!(answer(&mut pending, 1, &Outcome::Unknown), "nobody outside asked for it");
-        assert!(!answer(&mut pending, 1, &Outcome::Unknown));
-    }
-
-    #[test]
-    fn an_outcome_names_the_index_and_its_term() {
-        let mut pending = Pending::default();
-        let (asker, mut asked) = oneshot::channel();
-        assert!(pending.begin(&proposal(1), asker));
-        let (again, mut refused) = oneshot::channel();
-        assert!(!pending.begin(&proposal(1), again));
-        assert_eq!(refused.try_recv().unwrap(), Err(ProposeError::Waits));
-        let (index, result) = (LogIndex(5), Bytes::from_static(b"x"));
-        assert!(answer(&mut pending, 1, &Outcome::Applied { index, result: result.clone() }));
-        assert_eq!(asked.try_recv().unwrap(), Ok(Placed { index, term: Term(3), result: Some(result) }));
-    }
-
-    #[test]
-    fn what_waits_is_bounded() {
-        let mut pending = Pending::default();
-        for number in 0..MAX_PENDING as u64 {
-            assert!(pending.begin(&proposal(number), oneshot::channel().0));
-        }
-        let (asker, mut refused) = oneshot::channel();
-        assert!(!pending.begin(&proposal(MAX_PENDING as u64), asker));
-        assert_eq!(refused.try_recv().unwrap(), Err(ProposeError::Overloaded));
     }
 }

@@ -1,42 +1,128 @@
-//! The task that writes to the store.
+//! The thread that writes to the store.
 //!
-//! It batches the writes that arrived while the store was busy, so one sync covers them. It reports the last ticket to
-//! the event loop.
+//! It takes all writes that arrived while the store was busy, so one sync covers them (group commit). A disk that hangs
+//! blocks only this thread. After a failure it ends: a failed sync is never retried.
 
-use quorumscope_core::protocols::raft::HardState;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::Ticket;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use crate::store::{Store, StoreError};
 
-/// Most writes that one sync covers.
-const WRITE_BATCH: usize = 256;
+/// The store hears that it is idle after this time without a write.
+const IDLE_AFTER: Duration = Duration::from_millis(100);
 
-/// What the writer says: the last durable ticket, or why there will be none any more.
+/// One batch takes no more writes once it holds this many bytes of entries.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// The last durable ticket, and why there will be no other.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Written {
     pub(crate) through: Option<Ticket>,
     pub(crate) failed: Option<StoreError>,
 }
 
-/// Hands writes to the store in batches. Ends with the first failure: a failed sync is never tried again.
-pub(crate) async fn write_batches(
-    mut store: impl Store<HardState>,
-    mut queued: mpsc::Receiver<Write<HardState>>,
-    report: watch::Sender<Written>,
-) {
-    let mut batch = Vec::new();
-    while queued.recv_many(&mut batch, WRITE_BATCH).await > 0 {
-        match store.write(&batch).await {
-            Ok(()) => report.send_modify(|written| written.through = batch.last().map(|write| write.ticket)),
-            Err(error) => {
+/// The event loop's end of the writer. Dropping it discards the writes that have not begun, and ends the thread.
+#[derive(Debug)]
+pub(crate) struct Writer<H>(Arc<Shared<H>>);
+
+#[derive(Debug)]
+struct Shared<H> {
+    queue: Mutex<Queue<H>>,
+    changed: Condvar,
+}
+
+#[derive(Debug)]
+struct Queue<H> {
+    writes: Vec<Write<H>>,
+    format: Option<u8>,
+    closed: bool,
+}
+
+impl<H: Send + 'static> Writer<H> {
+    /// Starts the thread. The channel closes once the thread has released the store.
+    pub(crate) fn start(store: impl Store<H>) -> std::io::Result<(Self, watch::Receiver<Written>)> {
+        let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
+        let shared = Arc::new(Shared { queue, changed: Condvar::new() });
+        let (report, written) = watch::channel(Written::default());
+        let writer = Self(Arc::clone(&shared));
+        std::thread::Builder::new().name("writer".into()).spawn(move || {
+            if let Err(error) = shared.write_batches(store, &report) {
                 report.send_modify(|written| written.failed = Some(error));
-                break;
+            }
+        })?;
+        Ok((writer, written))
+    }
+}
+
+impl<H> Writer<H> {
+    /// Queues writes. Returns how many wait now.
+    pub(crate) fn write(&self, writes: &mut Vec<Write<H>>) -> usize {
+        self.change(|queue| {
+            queue.writes.append(writes);
+            queue.writes.len()
+        })
+    }
+
+    pub(crate) fn set_format(&self, level: u8) {
+        self.change(|queue| queue.format = Some(level));
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Queue<H>) -> T) -> T {
+        let result = change(&mut self.0.lock());
+        self.0.changed.notify_one();
+        result
+    }
+}
+
+impl<H> Drop for Writer<H> {
+    fn drop(&mut self) {
+        self.change(|queue| queue.closed = true);
+    }
+}
+
+impl<H> Shared<H> {
+    /// The queue is whole after every statement, so a poisoned lock does no harm.
+    fn lock(&self) -> MutexGuard<'_, Queue<H>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write_batches(&self, mut store: impl Store<H>, report: &watch::Sender<Written>) -> Result<(), StoreError> {
+        let mut batch = Vec::new();
+        loop {
+            let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.closed;
+            let waited = self.changed.wait_timeout_while(self.lock(), IDLE_AFTER, is_empty);
+            let (mut queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            if queue.closed {
+                drop(queue);
+                return store.idle();
+            }
+            let (format, count) = (queue.format.take(), batch_length(&queue.writes));
+            batch.extend(queue.writes.drain(..count));
+            drop(queue);
+            if let Some(level) = format {
+                store.set_format(level)?;
+            }
+            match batch.last().map(|last| last.ticket) {
+                Some(ticket) => {
+                    store.write(&batch)?;
+                    report.send_modify(|written| written.through = Some(ticket));
+                    batch.clear();
+                }
+                None => store.idle()?,
             }
         }
-        batch.clear();
     }
-    // The loop notices, publishes, and ends; this task must not end before it.
-    report.closed().await;
+}
+
+fn batch_length<H>(writes: &[Write<H>]) -> usize {
+    let mut bytes = 0;
+    let fills = |write: &Write<H>| {
+        bytes += write.append.iter().map(|entry| entry.payload.len()).sum::<usize>();
+        bytes >= BATCH_BYTES
+    };
+    writes.iter().position(fills).map_or(writes.len(), |last| last + 1)
 }

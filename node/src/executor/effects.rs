@@ -3,19 +3,19 @@
 //! The executor steps the protocol, executes the effects in order, and reports applied entries back. It repeats this
 //! until no effects remain.
 
-use std::sync::Arc;
-
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Applied, Effect, EffectsOf, Input, Outcome};
 use quorumscope_core::record::{Body, DropReason, Recordable};
-use quorumscope_core::storage::Write;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Now, RecordId, RequestNumber, Ticket};
-use quorumscope_core::wire::{Answer, Envelope, Frame, encode_message};
+use quorumscope_core::storage::{Hard as _, Write};
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Ticket};
+use quorumscope_core::wire::Answer;
 
-use super::output::State;
-use super::{Executor, Waiting};
+use super::{Executor, Outgoing};
+
+/// Records carry the digest of a state up to this size. A digest reads the whole state.
+const MAX_DIGESTED_BYTES: usize = 4 << 20;
 
 /// Messages that wait for a write. A protocol sends a few a peer and write; one too many is lost, which it survives.
 const MAX_WAITING: usize = 4_096;
@@ -26,12 +26,12 @@ impl<P: Recordable> Executor<P> {
         let mut effects = std::mem::take(&mut self.effects);
         let mut input = Some(input);
         while let Some(next) = input.take() {
-            if self.broken {
+            if self.broken.is_some() {
                 break;
             }
             self.protocol.step(now, next, &mut effects);
             let reported = self.execute(first, &mut effects);
-            input = reported.or_else(|| self.expiry_news()).or_else(|| self.projected.take());
+            input = reported.or_else(|| self.expiry_news()).or_else(|| self.new_convictions()).or_else(|| self.projected.take());
         }
         effects.drain();
         self.effects = effects;
@@ -46,6 +46,12 @@ impl<P: Recordable> Executor<P> {
         }
         self.expiry = next;
         Some(Input::ExpiryAt(next))
+    }
+
+    fn new_convictions(&mut self) -> Option<Input<P::Message>> {
+        let convicted = self.machine.convicted();
+        let before = std::mem::replace(&mut self.convictions, convicted.len());
+        (convicted.len() > before).then(|| Input::Convicted(convicted.to_vec()))
     }
 
     /// Executes effects in order. Returns the input that reports an application.
@@ -63,7 +69,8 @@ impl<P: Recordable> Executor<P> {
                     }
                 }
                 Effect::Snapshot { .. } => {
-                    self.to_make = Some(State { index: self.applied, machine: Arc::clone(&self.machine) });
+                    let state = self.state();
+                    self.output.snapshots.push(state);
                 }
                 Effect::Project { edge, .. } => {
                     let (index, part) = (self.applied, self.machine.project(&edge.ranges));
@@ -103,38 +110,31 @@ impl<P: Recordable> Executor<P> {
     }
 
     fn send(&mut self, first: RecordId, to: NodeId, message: P::Message, after: Option<Ticket>) {
-        let id = self.record(Some(first), Body::Sent { to, message: message.clone().into(), after });
+        let id = self.record_with(Some(first), |_| Body::Sent { to, message: message.clone().into(), after });
+        let message = Outgoing { to, id, cause: first, message };
         match after {
             Some(after) if self.durable.is_none_or(|durable| durable < after) => {
-                self.waiting.push_back(Waiting { id, cause: first, to, message, after });
+                self.waiting.push_back((after, message));
                 if self.waiting.len() > MAX_WAITING
-                    && let Some(lost) = self.waiting.pop_front()
+                    && let Some((_, lost)) = self.waiting.pop_front()
                 {
                     self.record(Some(first), Body::Dropped { message: lost.id, reason: DropReason::Loss });
                 }
             }
-            Some(_) | None => self.depart(id, first, to, message, first),
+            Some(_) | None => self.depart(message, first),
         }
     }
 
-    /// A message leaves the node; `cause` brought it about, `released` let it go.
-    pub(super) fn depart(
-        &mut self,
-        id: RecordId,
-        cause: RecordId,
-        to: NodeId,
-        message: P::Message,
-        released: RecordId,
-    ) {
-        self.record(Some(released), Body::Departed { message: id, arrives: None, duplicate: false });
-        let message = encode_message(&message.into());
-        self.frames.push(Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }));
+    /// A message leaves the node. `released` is the record that lets it go.
+    pub(super) fn depart(&mut self, message: Outgoing<P::Message>, released: RecordId) {
+        self.record(Some(released), Body::Departed { message: message.id, arrives: None, duplicate: false });
+        self.output.messages.push(message);
     }
 
     fn write(&mut self, first: RecordId, write: Write<P::Hard>) {
-        self.record(Some(first), Body::WriteBegan(write.recorded()));
+        self.record_with(Some(first), |_| Body::WriteBegan(write.recorded()));
         if let Some(hard) = &write.hard {
-            self.hard = hard.clone();
+            self.hard.absorb(hard.clone());
         }
         if write.snapshot.is_some() {
             self.snapshot.clone_from(&write.snapshot);
@@ -151,7 +151,7 @@ impl<P: Recordable> Executor<P> {
                 return self.halt(Some(first), "a write continues the log without a gap");
             }
         }
-        self.writes.push(write);
+        self.output.writes.push(write);
     }
 
     /// Applies committed entries. False where the node had to stop.
@@ -160,48 +160,68 @@ impl<P: Recordable> Executor<P> {
             self.halt(Some(first), "entries are applied in order, and only what is in the log");
             return false;
         }
+        let began = self.clock.now().mono;
         while self.applied < through {
             let Some(entry) = self.log.get(self.applied.next()) else { break };
-            // Copied where a snapshot of it is being made.
-            results.extend(Arc::make_mut(&mut self.machine).apply_entry(entry));
+            results.extend(self.machine.apply_entry(entry));
+            if entry.kind == EntryKind::Configuration
+                && let Some(members) = Membership::decode(&entry.payload)
+            {
+                self.members = members;
+            }
             self.applied = entry.index;
         }
-        let state = self.machine.digest();
-        self.record(Some(first), Body::AppliedThrough { through, state });
+        self.output.applying = (began, self.clock.now().mono);
+        self.record_applied(first);
         true
+    }
+
+    /// All nodes record the digest 0 for a large state.
+    pub(super) fn record_applied(&mut self, first: RecordId) {
+        self.record_with(Some(first), |this| {
+            let mut bytes = 0;
+            let is_small = this.values().iter().all(|(key, value)| {
+                bytes += key.len() + value.len() + 64;
+                bytes <= MAX_DIGESTED_BYTES
+            });
+            let state = if is_small { this.machine.digest() } else { Digest(0) };
+            Body::AppliedThrough { through: this.applied, state }
+        });
     }
 
     /// Restores the state from the durable snapshot. Returns false if the node had to stop.
     pub(super) fn restore(&mut self, first: RecordId) -> bool {
-        let mut machine = Sessions::default();
+        let (began, mut machine) = (self.clock.now().mono, Sessions::default());
         let restored = self
             .snapshot
             .as_ref()
             .filter(|snapshot| machine.restore(&snapshot.data).is_ok() && machine.digest() == snapshot.meta.digest);
-        let Some((through, state)) = restored.map(|snapshot| (snapshot.meta.index, snapshot.meta.digest)) else {
+        let Some(snapshot) = restored else {
             self.halt(Some(first), "a restored state has the digest of its snapshot");
             return false;
         };
-        self.machine = Arc::new(machine);
-        self.applied = through;
-        self.record(Some(first), Body::AppliedThrough { through, state });
+        (self.machine, self.applied, self.members) = (machine, snapshot.meta.index, snapshot.meta.membership.clone());
+        self.output.restoring = Some((began, self.clock.now().mono));
+        self.record_applied(first);
         true
     }
 
     pub(super) fn answer(&mut self, first: RecordId, client: ClientId, number: RequestNumber, outcome: Outcome) {
-        let id = self.record(Some(first), Body::Answered { client, number, outcome: outcome.clone() });
-        self.record(Some(first), Body::Departed { message: id, arrives: None, duplicate: false });
-        self.frames.push(Frame::Answer(Answer { from: self.node, client, number, id, outcome }));
+        let id = self.record_with(Some(first), |_| Body::Answered { client, number, outcome: outcome.clone() });
+        self.output.answers.push(Answer { from: self.node, client, number, id, outcome });
     }
 
-    pub(super) fn halt(&mut self, cause: Option<RecordId>, fact: &str) {
-        if !self.broken {
-            self.broken = true;
+    pub(crate) fn halt(&mut self, cause: Option<RecordId>, fact: &str) {
+        if self.broken.is_none() {
+            self.broken = Some(fact.into());
             self.record(cause, Body::Broke { fact: fact.into() });
         }
     }
 
     pub(super) fn record_status(&mut self, first: RecordId) {
+        if !self.watched {
+            return;
+        }
         let status = self.protocol.node_status();
         if status != self.status {
             self.status = status.clone();

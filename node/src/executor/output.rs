@@ -5,49 +5,58 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::KeyValue;
-use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::protocol::Protocol;
 use quorumscope_core::record::{NodeStatus, Record};
 use quorumscope_core::snapshot::Base;
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{Digest, LogIndex};
-use quorumscope_core::wire::Frame;
+use quorumscope_core::types::{Digest, LogIndex, Mono, NodeId, RecordId};
+use quorumscope_core::wire::Answer;
 
-/// What is to be done after a step, in this order: publish, begin the writes, send.
+use super::State;
+
+/// What the event loop has to do after some steps. It drains the lists and keeps their memory.
 #[derive(Debug)]
-pub(crate) struct Output<H> {
-    /// What happened.
+pub(crate) struct Output<P: Protocol> {
     pub(crate) records: Vec<Record>,
-    /// What the store must do.
-    pub(crate) writes: Vec<Write<H>>,
-    /// What leaves the node.
-    pub(crate) frames: Vec<Frame>,
-    /// A state to make a snapshot of, beside the node's work; `Executor::on_snapshot_made` takes it.
-    pub(crate) snapshot: Option<State>,
+    pub(crate) writes: Vec<Write<P::Hard>>,
+    pub(crate) messages: Vec<Outgoing<P::Message>>,
+    pub(crate) answers: Vec<Answer>,
+    /// States to make snapshots of, on another thread. `Executor::on_snapshot_made` takes the results.
+    pub(crate) snapshots: Vec<State>,
+    /// The number of messages with a bad signature.
+    pub(crate) forged: u64,
+    /// When the last application began and ended.
+    pub(crate) applying: (Mono, Mono),
+    /// When the state machine began and finished restoring a snapshot.
+    pub(crate) restoring: Option<(Mono, Mono)>,
 }
 
-/// A state as it was, shared with the node until the node changes it.
-#[derive(Debug)]
-pub(crate) struct State {
-    pub(super) index: LogIndex,
-    pub(super) machine: Arc<Sessions<KeyValue>>,
-}
-
-/// A snapshot that is made.
-#[derive(Debug)]
-pub(crate) struct FinishedSnapshot {
-    pub(super) index: LogIndex,
-    pub(super) digest: Digest,
-    pub(super) data: Bytes,
-}
-
-impl State {
-    /// Makes the snapshot: takes as long as the state is large.
-    pub(crate) fn make(self) -> FinishedSnapshot {
-        FinishedSnapshot { index: self.index, digest: self.machine.snapshot_digest(), data: self.machine.snapshot() }
+impl<P: Protocol> Default for Output<P> {
+    fn default() -> Self {
+        Self {
+            records: Vec::new(),
+            writes: Vec::new(),
+            messages: Vec::new(),
+            answers: Vec::new(),
+            snapshots: Vec::new(),
+            forged: 0,
+            applying: (Mono(0), Mono(0)),
+            restoring: None,
+        }
     }
+}
+
+/// A message for a peer.
+#[derive(Debug)]
+pub(crate) struct Outgoing<M> {
+    pub(crate) to: NodeId,
+    /// The record that sent it.
+    pub(crate) id: RecordId,
+    /// The first record of the step that sent it.
+    pub(crate) cause: RecordId,
+    pub(crate) message: M,
 }
 
 /// What a node says of itself to its owner, for comparison with what is shown.

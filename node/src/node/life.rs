@@ -1,362 +1,236 @@
 //! The node's event loop.
 //!
-//! The loop waits for the owner, the connection, the store and the clock, and passes each event to the executor. Then
-//! it publishes records, starts writes and sends messages, in this order. All its buffers are bounded.
+//! One turn takes all events that are ready and passes them to the executor. Then it starts writes, publishes records,
+//! sends messages and answers clients. So a busy node handles many requests with one write and one message a peer.
+//!
+//! `requests` handles the node's own clients, `packet` its direct links, and `relay` the relay.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::protocols::raft::{HardState, Raft};
-use quorumscope_core::record::{AnyMessage, DropReason, Record, Role};
-use quorumscope_core::storage::Write;
-use quorumscope_core::types::Ticket;
-use quorumscope_core::wire::{Batch, Frame, Records, decode_message};
-use tokio::sync::mpsc::error::TrySendError;
+use quorumscope_core::crypto::Signer;
+use quorumscope_core::record::Role;
+use quorumscope_core::types::{Mono, NodeId, Span, Ticket};
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
-use super::Control;
+use super::relay::Relay;
 use crate::clock::Clock;
-use crate::executor::{Executor, FinishedSnapshot, Output};
-use crate::hooks::{Hooks, Notifier};
-use crate::link::{Link, LinkEvent};
-use crate::propose::{Pending, ProposeError};
-use crate::store::StoreError;
-use crate::writer::Written;
+use crate::executor::{Executor, FinishedSnapshot};
+use crate::gateway::Gateway;
+use crate::handle::{Control, FORMAT_KEY};
+use crate::link::LinkEvent;
+use crate::monitor::Monitor;
+use crate::peers::Peers;
+use crate::propose::ProposeError;
+use crate::protocols::Native;
+use crate::store::{Disk, StoreError};
+use crate::writer::{Writer, Written};
 
-/// Messages that a paused node keeps for later, as its machine's buffers would.
-const MAX_STALLED: usize = 1_024;
+/// The loop looks at its clock and its waiting requests this often. A sleep does not count suspend, but the clock does.
+const SWEEP_EVERY: Span = Span::from_millis(100);
 
-/// Records that wait for a connection; beyond it they are dropped and said to be missing.
-const MAX_UNPUBLISHED: usize = 4_096;
+/// One turn takes at most this many requests and this many packets, so that timers and the disk get their turn.
+const EVENTS_PER_TURN: usize = 1_024;
 
-/// The clock is looked at again after this time at the latest: a sleep does not count suspend, the clock does.
-const LONGEST_SLEEP: Duration = Duration::from_secs(1);
+/// A node stops if this many writes wait for its disk. The protocols' windows keep a working disk far below.
+const MAX_QUEUED_WRITES: usize = 65_536;
+
+/// A snapshot with the time at which it was asked for, or the reason why there is none.
+type Made = Result<(Mono, FinishedSnapshot), String>;
 
 /// A node between its start and its end.
-pub(super) struct EventLoop<H> {
-    executor: Executor<Raft>,
-    clock: Clock,
-    link: Link,
-    writes: mpsc::Sender<Write<HardState>>,
-    paused: bool,
-    /// Whether the relay has let us in.
-    up: bool,
-    /// Whether records were dropped since the relay last knew everything.
-    lost: bool,
-    unpublished: Vec<Record>,
-    stalled: VecDeque<Frame>,
-    made: mpsc::Sender<FinishedSnapshot>,
-    pending: Pending,
-    hooks: Notifier<H>,
-    /// The last write that was begun, and the last that is durable.
-    begun: Option<Ticket>,
-    durable: Option<Ticket>,
+pub(super) struct EventLoop<P: Native> {
+    pub(super) node: NodeId,
+    pub(super) clock: Clock,
+    pub(super) executor: Executor<P>,
+    pub(super) gateway: Gateway,
+    pub(super) monitor: Monitor,
+    /// The cluster and the key with which it signs its clients' requests, under a Byzantine protocol.
+    pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
+    pub(super) relay: Option<Relay>,
+    pub(super) peers: Option<Peers>,
+    pub(super) writer: Writer<P::Hard>,
+    pub(super) disk: Disk,
+    /// A protocol asks for one snapshot at a time, which bounds this channel.
+    pub(super) made: mpsc::UnboundedSender<Made>,
+    pub(super) applied: watch::Sender<quorumscope_core::types::LogIndex>,
+    pub(super) broken: watch::Sender<Option<String>>,
     /// How long a leader that stops waits for another one.
-    patience: Duration,
-    /// Until when it may lead, once it is to stop.
-    stops: Option<Instant>,
-    /// Why its store takes no more writes.
-    failed: Option<StoreError>,
+    pub(super) patience: Duration,
+    pub(super) work: Work,
 }
 
-impl<H: Hooks> EventLoop<H> {
-    pub(super) fn new(
-        executor: Executor<Raft>,
-        clock: Clock,
-        link: Link,
-        writes: mpsc::Sender<Write<HardState>>,
-        made: mpsc::Sender<FinishedSnapshot>,
-        hooks: H,
-        patience: Duration,
-    ) -> Self {
-        Self {
-            executor,
-            clock,
-            link,
-            writes,
-            paused: false,
-            up: false,
-            lost: false,
-            unpublished: Vec::new(),
-            stalled: VecDeque::new(),
-            made,
-            pending: Pending::default(),
-            hooks: Notifier::new(hooks),
-            begun: None,
-            durable: None,
-            patience,
-            stops: None,
-            failed: None,
-        }
-    }
+/// What the loop has under way.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    pub(super) paused: bool,
+    /// The last ticket of each turn's unfinished writes, and when they began.
+    pub(super) unwritten: VecDeque<(Ticket, Mono)>,
+    /// Until when it may lead, once it is to stop.
+    pub(super) stops: Option<Instant>,
+    /// Why its store takes no more writes.
+    pub(super) failed: Option<StoreError>,
+    /// Held by the task that makes a backup.
+    pub(super) backup: Arc<()>,
+    /// Its encoded image, while a damaged peer fetches it.
+    pub(super) image: Option<(Mono, Bytes)>,
+    next_sweep: Mono,
+    format: u8,
+}
 
-    pub(super) async fn run(
-        mut self,
-        mut controls: mpsc::Receiver<Control>,
-        mut written: watch::Receiver<Written>,
-        mut snapshots: mpsc::Receiver<FinishedSnapshot>,
-    ) {
-        self.carry_out().await;
-        while !self.executor.is_broken() {
+/// The channels that wake the loop.
+pub(super) struct Inboxes {
+    pub(super) controls: mpsc::Receiver<Control>,
+    pub(super) packets: Option<mpsc::Receiver<(NodeId, Bytes)>>,
+    pub(super) written: watch::Receiver<Written>,
+    pub(super) snapshots: mpsc::UnboundedReceiver<Made>,
+}
+
+impl<P: Native> EventLoop<P> {
+    /// Runs until the owner stops or drops the node. A broken node goes on reporting its state.
+    pub(super) async fn run(mut self, Inboxes { mut controls, mut packets, mut written, mut snapshots }: Inboxes) {
+        let timer = tokio::time::sleep(Duration::ZERO);
+        let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
+        loop {
+            self.carry_out();
             if self.may_stop() {
                 return;
             }
-            let wake = self.executor.next_deadline().map(|deadline| self.clock.until(deadline).min(LONGEST_SLEEP));
-            let runs = !self.paused;
+            // Deadlines mostly move later. Waking early once is cheaper than arming the timer in every turn.
+            let wake = self.executor.next_deadline().map_or(self.work.next_sweep, |at| at.min(self.work.next_sweep));
+            if wake < armed {
+                armed = wake;
+                timer.as_mut().reset(Instant::now() + self.clock.until(wake));
+            }
+            let runs = !self.work.paused;
             tokio::select! {
+                Some((from, packet)) = recv(packets.as_mut()), if runs => self.on_packet(from, &packet),
+                Ok(()) = written.changed(), if runs => self.on_written(&written.borrow_and_update().clone()),
                 control = controls.recv() => match control {
                     Some(control) => self.on_control(control),
                     None => return,
                 },
-                event = self.link.events.recv() => match event {
-                    Some(event) => self.on_link(event),
-                    None => return,
-                },
-                Ok(()) = written.changed(), if runs => self.on_written(&written.borrow_and_update().clone()),
-                Some(made) = snapshots.recv(), if runs => self.executor.on_snapshot_made(made),
-                () = sleep(wake), if runs && wake.is_some() => self.executor.on_wake(),
+                Some(event) = recv::<LinkEvent>(self.relay.as_mut().map(Relay::events)) => self.on_link(event),
+                Some(made) = snapshots.recv(), if runs => self.on_made(made),
+                () = &mut timer, if runs => armed = Mono(u64::MAX),
             }
-            self.carry_out().await;
+            if !self.work.paused {
+                let ready = std::iter::from_fn(|| packets.as_mut()?.try_recv().ok());
+                ready.take(EVENTS_PER_TURN).for_each(|(from, packet)| self.on_packet(from, &packet));
+                if written.has_changed().is_ok_and(|changed| changed) {
+                    self.on_written(&written.borrow_and_update().clone());
+                }
+                // After the packets: a node that was starved hears its leader before it misses it.
+                self.on_time();
+            }
+            let ready = std::iter::from_fn(|| controls.try_recv().ok());
+            ready.take(EVENTS_PER_TURN).for_each(|control| self.on_control(control));
+            self.submit();
         }
-        self.linger(controls).await;
+    }
+
+    fn on_time(&mut self) {
+        self.executor.on_wake();
+        let now = self.clock.now().mono;
+        if now >= self.work.next_sweep {
+            self.work.next_sweep = now + SWEEP_EVERY;
+            self.sweep(now);
+        }
     }
 
     /// Whether it was told to stop and leaves nothing undone: it leads no more, or has led for long enough, and the
-    /// store has what it was given. Heartbeats wake a leader that waits.
+    /// store has all writes.
     fn may_stop(&self) -> bool {
-        let Some(until) = self.stops else { return false };
-        let leads = self.executor.status().role == Role::Leader;
-        self.paused || (!leads || Instant::now() >= until) && self.durable >= self.begun
+        let Some(until) = self.work.stops else { return false };
+        let leads = self.monitor.status.role == Role::Leader && Instant::now() < until;
+        self.work.paused || self.executor.broken().is_some() || !leads && self.work.unwritten.is_empty()
     }
 
     /// Transfers leadership if this node leads and has a successor.
-    fn begin_to_stop(&mut self) {
-        self.stops = Some(Instant::now() + self.patience);
-        match self.executor.heir().filter(|_| !self.paused) {
-            Some(heir) => {
-                self.executor.on_transfer_asked(heir);
-            }
-            // There is nobody to wait for.
-            None => self.stops = Some(Instant::now()),
-        }
-    }
-
-    /// A broken node reports its error and its state until its owner removes it. It fails pending and new proposals at
-    /// once.
-    async fn linger(mut self, mut controls: mpsc::Receiver<Control>) {
-        let over = self.failed.take().map_or(ProposeError::Stopped, ProposeError::Storage);
-        self.pending.give_up(&over);
-        loop {
-            tokio::select! {
-                control = controls.recv() => match control {
-                    Some(Control::Report(ask)) => drop(ask.send(self.executor.report())),
-                    // The caller may have gone.
-                    Some(Control::Propose(_, asker)) => drop(asker.send(Err(over.clone()))),
-                    Some(
-                        Control::SetPaused(_)
-                        | Control::Timeout
-                        | Control::Snapshot
-                        | Control::Transfer(..)
-                        | Control::Change(..),
-                    ) => {}
-                    Some(Control::Stop) | None => return,
-                },
-                event = self.link.events.recv() => match event {
-                    Some(LinkEvent::Frame(frame)) if !matches!(frame, Frame::Resync { .. }) => {}
-                    Some(event) => self.on_link(event),
-                    None => return,
-                },
-            }
-            self.carry_out().await;
-        }
-    }
-
-    fn on_control(&mut self, control: Control) {
-        match control {
-            Control::SetPaused(paused) if paused == self.paused => {}
-            Control::SetPaused(paused) => {
-                self.paused = paused;
-                self.executor.on_paused(paused);
-                while !self.paused
-                    && let Some(frame) = self.stalled.pop_front()
-                {
-                    self.on_frame(frame);
-                }
-            }
-            Control::Stop => self.begin_to_stop(),
-            Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.paused => {}
-            Control::Propose(proposal, asker) => {
-                let taken = self.pending.begin(&proposal, asker);
-                // A paused node ignores the request, so the caller gets no answer.
-                if taken && !self.paused {
-                    self.executor.on_proposal(proposal);
-                }
-            }
-            Control::Timeout => self.executor.on_timeout_asked(),
-            Control::Snapshot => self.executor.on_snapshot_asked(),
-            // The caller may have gone.
-            Control::Transfer(to, ask) => {
-                let _ = ask.send(self.executor.on_transfer_asked(to));
-            }
-            Control::Change(change, ask) => {
-                let _ = ask.send(self.executor.on_change_asked(change));
-            }
-            Control::Report(ask) => drop(ask.send(self.executor.report())),
-        }
+    pub(super) fn begin_to_stop(&mut self) {
+        let heir = self.executor.heir().filter(|_| !self.work.paused);
+        let waits = heir.and_then(|heir| self.executor.on_transfer_asked(heir)).is_some();
+        self.work.stops = Some(Instant::now() + if waits { self.patience } else { Duration::ZERO });
     }
 
     fn on_written(&mut self, written: &Written) {
         if let Some(ticket) = written.through {
-            self.durable = Some(ticket);
+            while self.work.unwritten.pop_front_if(|(last, _)| *last <= ticket).is_some() {}
             self.executor.on_written(ticket);
         }
         if let Some(error) = &written.failed {
-            self.failed = Some(error.clone());
-            self.executor.on_store_failed(error);
+            self.work.failed = Some(error.clone());
+            self.executor.halt(None, &format!("the store failed: {error}"));
         }
     }
 
-    fn on_link(&mut self, event: LinkEvent) {
-        match event {
-            LinkEvent::Up => {
-                self.up = true;
-                if self.lost {
-                    self.lost = false;
-                    self.executor.record_state(true, self.paused);
-                }
+    fn on_made(&mut self, made: Made) {
+        match made {
+            Ok((since, made)) => {
+                self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
+                self.executor.on_snapshot_made(made);
             }
-            LinkEvent::Down => {
-                // What was on its way out may not have arrived.
-                self.lost |= self.up;
-                self.up = false;
-            }
-            LinkEvent::Frame(Frame::Resync { round }) => {
-                self.publish();
-                self.executor.record_state(false, self.paused);
-                let records = self.executor.take_output().records;
-                let at = self.executor.global_time();
-                self.push(Frame::Records(Records { round: Some(round), at, records }).encode());
-            }
-            LinkEvent::Frame(frame) if self.paused => {
-                self.stalled.push_back(frame);
-                if self.stalled.len() > MAX_STALLED
-                    && let Some(Frame::Peer(lost)) = self.stalled.pop_front()
-                {
-                    self.executor.on_returned(lost.id, DropReason::ReceiverDown);
-                }
-            }
-            LinkEvent::Frame(frame) => self.on_frame(frame),
+            Err(fact) => self.executor.halt(None, &fact),
         }
     }
 
-    fn on_frame(&mut self, frame: Frame) {
-        match frame {
-            Frame::Peer(envelope) => match decode_message(&envelope.message) {
-                Ok(AnyMessage::Raft(message)) => self.executor.on_message(envelope.from, envelope.id, message),
-                // The sender runs another version or protocol. Treat the message as lost.
-                Ok(AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) | AnyMessage::Paxos(_))
-                | Err(_) => self.executor.on_returned(envelope.id, DropReason::Loss),
-            },
-            Frame::Request(request) => self.executor.on_request(request.id, request.proposal),
-            Frame::Read(question) => self.executor.on_question(question.id, question.request),
-            Frame::Returned { message, reason } => self.executor.on_returned(message, reason),
-            Frame::Hello(_)
-            | Frame::Welcome(_)
-            | Frame::Cluster(_)
-            | Frame::Answer(_)
-            | Frame::Records(_)
-            | Frame::Resync { .. }
-            | Frame::Command { .. }
-            | Frame::Done { .. }
-            | Frame::Links { .. }
-            | Frame::Joined(_)
-            | Frame::Left(_)
-            | Frame::Problem(_) => {}
-        }
-    }
-
-    /// Does what the executor asks for: publish, begin the writes, send. Records go first, so that nobody can
-    /// record the arrival of a message whose departure is not in the stream.
-    async fn carry_out(&mut self) {
-        let Output { records, writes, frames, snapshot } = self.executor.take_output();
-        self.unpublished.extend(records);
-        if let Some(state) = snapshot {
-            let made = self.made.clone();
-            // The node may be gone by then.
-            tokio::task::spawn_blocking(move || drop(made.blocking_send(state.make())));
-        }
-        for write in writes {
-            self.begun = Some(write.ticket);
-            if self.writes.send(write).await.is_err() {
-                return; // The writer is over, and says why.
+    /// Does what the executor asks for. Records go before messages, so that no arrival precedes its departure.
+    fn carry_out(&mut self) {
+        let now = self.clock.now().mono;
+        if let Some(last) = self.executor.output.writes.last() {
+            self.work.unwritten.push_back((last.ticket, now));
+            if self.writer.write(&mut self.executor.output.writes) > MAX_QUEUED_WRITES {
+                self.executor.halt(None, "the disk finishes its writes");
             }
+        }
+        for state in self.executor.output.snapshots.drain(..) {
+            let (made, disk) = (self.made.clone(), self.disk.clone());
+            tokio::task::spawn_blocking(move || {
+                let snapshot = state.make().ok_or_else(|| "the node can read its last snapshot".to_owned());
+                let staged = snapshot.and_then(|made| match disk.stage_snapshot(made.index, made.digest, &made.data) {
+                    Ok(()) => Ok((now, made)),
+                    Err(error) => Err(format!("the store failed: {error}")),
+                });
+                // The node may be gone by then.
+                drop(made.send(staged));
+            });
         }
         self.publish();
-        self.hooks.look(self.executor.status());
-        for frame in frames {
-            if self.stays_here(&frame) {
-                continue;
-            }
-            let message = match &frame {
-                Frame::Peer(envelope) => Some(envelope.id),
-                Frame::Answer(answer) => Some(answer.id),
-                _ => None,
-            };
-            if !(self.up && self.push(frame.encode()))
-                && let Some(message) = message
-            {
-                self.executor.on_returned(message, DropReason::ReceiverDown);
-            }
-        }
-        // What did not get away was recorded just now.
-        self.unpublished.extend(self.executor.take_output().records);
+        self.send_messages();
+        self.monitor.look(now, self.executor.status());
+        self.answer(now);
         self.publish();
+        self.report_progress();
     }
 
-    /// Whether a frame is an answer for the process itself, which has it now.
-    fn stays_here(&mut self, frame: &Frame) -> bool {
-        let Frame::Answer(answer) = frame else { return false };
-        let term_at = |index| self.executor.term_at(index);
-        let taken = self.pending.answer(answer.client, answer.number, &answer.outcome, term_at);
-        if taken {
-            self.executor.on_answer_taken(answer.id);
+    fn report_progress(&mut self) {
+        if let (Some(time), Some(snapshot)) = (self.executor.output.restoring.take(), self.executor.snapshot()) {
+            self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
         }
-        taken
-    }
-
-    /// Publishes what has been recorded, or keeps it while there is no connection.
-    fn publish(&mut self) {
-        self.unpublished.extend(self.executor.take_output().records);
-        if !self.up {
-            if self.unpublished.len() > MAX_UNPUBLISHED {
-                self.unpublished.clear();
-                self.lost = true;
-            }
-            return;
-        }
-        let at = self.executor.global_time();
-        for frame in Batch::frames(std::mem::take(&mut self.unpublished), at) {
-            self.push(frame);
-        }
-    }
-
-    /// Hands a frame to the link. A full link means that the relay does not read: what is lost is made good by the
-    /// state that follows once it does.
-    fn push(&mut self, frame: Bytes) -> bool {
-        match self.link.out.try_send(frame) {
-            Ok(()) => true,
-            Err(TrySendError::Full(_) | TrySendError::Closed(_)) => {
-                self.lost = true;
-                false
+        let applied = self.executor.applied();
+        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0 {
+            let level = self.executor.values().get(FORMAT_KEY).and_then(|level| level.parse().ok()).unwrap_or(1);
+            if std::mem::replace(&mut self.work.format, level) < level && level > 1 {
+                self.writer.set_format(level);
             }
         }
+        if let Some(fact) = self.executor.broken().filter(|_| self.broken.borrow().is_none()) {
+            self.broken.send_replace(Some(fact.into()));
+            let why = self.why_over();
+            self.gateway.give_up(&why, |_| true);
+        }
+    }
+
+    /// The answer of a broken node.
+    pub(super) fn why_over(&self) -> ProposeError {
+        self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
     }
 }
 
-async fn sleep(wake: Option<Duration>) {
-    match wake {
-        Some(wake) => tokio::time::sleep(wake).await,
-        None => std::future::pending().await,
-    }
+/// Receives from a channel that may not exist.
+async fn recv<T>(channel: Option<&mut mpsc::Receiver<T>>) -> Option<T> {
+    channel?.recv().await
 }

@@ -1,0 +1,131 @@
+//! The gateway against the real session layer.
+
+use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::session::{SESSION_IDLE_LIMIT, Sessions};
+use quorumscope_core::types::Wall;
+use tokio::sync::oneshot;
+
+use super::*;
+
+type Result = oneshot::Receiver<std::result::Result<Executed, ProposeError>>;
+
+struct Cluster {
+    gateway: Gateway,
+    machine: Sessions<KeyValue>,
+    index: LogIndex,
+    time: Wall,
+}
+
+impl Cluster {
+    fn new() -> Self {
+        Self { gateway: Gateway::new(NodeId(1), 7), machine: Sessions::default(), index: LogIndex(0), time: Wall(0) }
+    }
+
+    fn set(&mut self, value: impl ToString, session: Option<InSession>) -> Result {
+        let (caller, result) = oneshot::channel();
+        let command = Operation::Set { key: "x".into(), value: value.to_string() }.encode();
+        self.gateway.execute(Mono(0), command, session, caller);
+        result
+    }
+
+    fn commit(&mut self, proposals: Vec<Proposal>) {
+        for Proposal { client, number, payload, .. } in proposals {
+            self.index = self.index.next();
+            let result = self.machine.apply(self.index, self.time, client, number, &payload).encode();
+            self.gateway.answer((client, number), &Outcome::Applied { index: self.index, result }, |_| None);
+        }
+    }
+
+    fn settle(&mut self) {
+        while self.gateway.len() > 0 {
+            let proposals = self.gateway.take_proposals(Mono(0));
+            assert!(!proposals.is_empty(), "requests wait, and none is proposed");
+            self.commit(proposals);
+        }
+        assert_eq!(self.gateway.bytes, 0);
+    }
+
+    fn answer_all(&mut self, outcome: &Outcome) {
+        for proposal in self.gateway.take_proposals(Mono(0)) {
+            self.gateway.answer((proposal.client, proposal.number), outcome, |_| None);
+        }
+    }
+}
+
+fn previous(mut result: Result) -> Option<String> {
+    result.try_recv().unwrap().unwrap().value
+}
+
+#[test]
+fn more_requests_than_a_session_holds_all_execute_in_order() {
+    let mut cluster = Cluster::new();
+    let results: Vec<_> = (0..3 * WINDOW).map(|value| cluster.set(value, None)).collect();
+    cluster.settle();
+    for (value, result) in results.into_iter().enumerate() {
+        assert_eq!(previous(result), value.checked_sub(1).map(|before| before.to_string()));
+    }
+}
+
+#[test]
+fn the_gateway_replaces_its_expired_session() {
+    let mut cluster = Cluster::new();
+    let _first = cluster.set("old", None);
+    cluster.settle();
+    cluster.time = cluster.time + SESSION_IDLE_LIMIT;
+    let second = cluster.set("new", None);
+    cluster.settle();
+    assert_eq!(previous(second).as_deref(), Some("old"));
+}
+
+#[test]
+fn a_command_behind_a_lost_session_opening_is_refused_and_one_in_the_log_is_not() {
+    let mut cluster = Cluster::new();
+    let mut unproposed = cluster.set(1, None);
+    cluster.answer_all(&Outcome::Unknown);
+    assert!(unproposed.try_recv().unwrap().unwrap_err().is_refusal());
+    let _opens = cluster.set(2, None);
+    cluster.settle();
+    let mut proposed = cluster.set(3, None);
+    cluster.answer_all(&Outcome::Unknown);
+    assert!(!proposed.try_recv().unwrap().unwrap_err().is_refusal());
+}
+
+#[test]
+fn a_repeated_command_executes_once_and_its_refusal_promises_nothing() {
+    let mut cluster = Cluster::new();
+    let _opens = cluster.set(1, None);
+    cluster.settle();
+    let (once, mut refused) = (cluster.set(2, None), cluster.set(3, None));
+    let mut first = cluster.gateway.take_proposals(Mono(0));
+    let last = first.pop().unwrap();
+    assert_eq!(cluster.gateway.repeat(Mono(2), Span(1)).len(), 2);
+    cluster.commit([first.clone(), first].concat());
+    assert_eq!(previous(once).as_deref(), Some("1"));
+    cluster.gateway.answer((last.client, last.number), &Outcome::Overloaded, |_| None);
+    assert_eq!(refused.try_recv().unwrap(), Err(ProposeError::TimedOut));
+}
+
+#[test]
+fn a_retry_takes_over_the_attempt_under_way() {
+    let mut cluster = Cluster::new();
+    let (caller, mut opened) = oneshot::channel();
+    cluster.gateway.open_session(Mono(0), caller);
+    cluster.settle();
+    let session = opened.try_recv().unwrap().unwrap();
+    assert!(session.is_valid() && home(session.client) == Some(NodeId(1)));
+    let request = Some(InSession { session, number: RequestNumber(2), acknowledged: RequestNumber(1) });
+    let (mut first, second) = (cluster.set(1, request), cluster.set(1, request));
+    cluster.settle();
+    assert_eq!(first.try_recv().unwrap(), Err(ProposeError::TimedOut));
+    assert_eq!((previous(second), cluster.index), (None, LogIndex(2)));
+}
+
+#[test]
+fn what_waits_is_bounded_in_number_and_time() {
+    let mut cluster = Cluster::new();
+    let mut results: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
+    assert!(cluster.gateway.is_full());
+    cluster.gateway.expire(Mono(1) + FORGET_AFTER);
+    assert_eq!((cluster.gateway.len(), cluster.gateway.bytes), (0, 0));
+    assert_eq!(results[0].try_recv().unwrap(), Err(ProposeError::TimedOut));
+}

@@ -1,0 +1,90 @@
+//! What nodes send each other over their direct links.
+//!
+//! The links authenticate both ends, and their hello agrees on protocol and version. A packet is in postcard encoding.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::record::DropReason;
+use quorumscope_core::types::{Mono, NodeId, RecordId};
+use serde::{Deserialize, Serialize};
+
+use super::life::EventLoop;
+use crate::executor::Outgoing;
+use crate::protocols::Native;
+
+/// An image travels in parts of this size.
+const PART_BYTES: usize = 1 << 20;
+
+/// One payload of a link. New variants go last.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Packet<M> {
+    /// A message of the protocol, and the number of the record that sent it.
+    Message(u64, M),
+    /// Requests that the sender has signed for its clients.
+    Requests(Arc<Bundle>),
+    /// A node with a damaged log asks for the receiver's image, from this offset on.
+    Fetch(u64),
+    /// A part of the sender's encoded image. `made` tells its images apart.
+    Part { made: Mono, offset: u64, total: u64, data: Bytes },
+}
+
+impl<M: Serialize> Packet<M> {
+    pub(crate) fn encode(&self) -> Bytes {
+        let size = postcard::experimental::serialized_size(self).unwrap_or_default();
+        postcard::to_extend(self, Vec::with_capacity(size)).expect("a growing list takes any packet").into()
+    }
+}
+
+impl<P: Native> EventLoop<P> {
+    pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
+        match postcard::from_bytes(packet) {
+            Ok(Packet::Message(sequence, message)) => {
+                self.executor.on_message(from, RecordId { origin: from, sequence }, message);
+            }
+            Ok(Packet::Requests(bundle)) => self.executor.on_bundles(from, vec![bundle]),
+            Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
+            Ok(Packet::Part { .. }) => {}
+            Err(_) => self.monitor.counters.messages_lost += 1,
+        }
+    }
+
+    /// Sends over the direct links, or else through the relay. The protocols repeat what is lost.
+    pub(super) fn send_messages(&mut self) {
+        let mut messages = std::mem::take(&mut self.executor.output.messages);
+        for outgoing in messages.drain(..) {
+            let id = outgoing.id;
+            let sent = match (&self.peers, outgoing) {
+                (Some(peers), Outgoing { to, message, .. }) => {
+                    peers.send(to, Packet::Message(id.sequence, message).encode())
+                }
+                (None, outgoing) => self.send_by_relay(outgoing),
+            };
+            if !sent {
+                self.monitor.counters.messages_lost += 1;
+                self.executor.on_returned(id, DropReason::ReceiverDown);
+            }
+        }
+        self.executor.output.messages = messages;
+    }
+
+    pub(super) fn send_to_voters(&self, bundle: &Arc<Bundle>) {
+        let Some(peers) = &self.peers else { return };
+        let packet = Packet::<P::Message>::Requests(Arc::clone(bundle)).encode();
+        for voter in self.executor.members().voters.iter().filter(|voter| **voter != self.node) {
+            peers.send(*voter, packet.clone());
+        }
+    }
+
+    /// Only Raft repairs a log, and its peers do not lie. So a Byzantine node spends no time on this.
+    fn send_part(&mut self, to: NodeId, offset: u64) {
+        let (Some(peers), None) = (&self.peers, &self.signer) else { return };
+        let made = self.clock.now().mono;
+        let encode = || (made, postcard::to_allocvec(&self.executor.image()).unwrap_or_default().into());
+        let (made, image) = self.work.image.get_or_insert_with(encode);
+        let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
+        let data = image.slice(start..image.len().min(start + PART_BYTES));
+        peers.send(to, Packet::<P::Message>::Part { made: *made, offset, total: image.len() as u64, data }.encode());
+    }
+}

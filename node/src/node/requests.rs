@@ -1,0 +1,224 @@
+//! How the event loop serves its [`Handle`](crate::Handle).
+//!
+//! Under Raft and Paxos the node proposes a command itself, or refuses it. Under a Byzantine protocol it signs the
+//! command as a client would, and answers once its own replica has executed it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::entry::{EntryKind, Proposal};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{LogIndex, Mono, Span};
+use tokio::sync::oneshot;
+
+use super::life::EventLoop;
+use crate::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
+use crate::observed::{Counters, Observed};
+use crate::propose::ProposeError;
+use crate::protocols::Native;
+
+/// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
+pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
+
+/// A Byzantine node sends a request to all replicas when it has waited this long, and repeats that at this interval.
+const REPEAT_AFTER: Span = Span::from_millis(500);
+
+/// A bundle or a run of commits takes no more commands beyond this many bytes.
+const RUN_BYTES: usize = 1 << 20;
+
+impl<P: Native> EventLoop<P> {
+    /// Handles a request. Every caller may have gone, so sending an answer may fail.
+    pub(super) fn on_control(&mut self, control: Control) {
+        let now = self.clock.now().mono;
+        match control {
+            Control::Execute(operation, session, caller) => self.execute(now, &operation, session, caller),
+            Control::Read(key, how, caller) => self.read(now, key, how, caller),
+            Control::OpenSession(caller) => match self.refusal() {
+                Some(why) => drop(caller.send(Err(why))),
+                None => self.gateway.open_session(now, caller),
+            },
+            Control::Propose(proposal, caller) => match self.refusal() {
+                Some(why) => drop(caller.send(Err(why))),
+                None => {
+                    self.monitor.counters.submitted += 1;
+                    self.gateway.propose(now, proposal, caller);
+                }
+            },
+            Control::Commits(after, answer) => drop(answer.send(self.commits(after))),
+            Control::State(answer) => self.back_up(answer),
+            Control::Observe(answer) => drop(answer.send(self.observe(now))),
+            Control::Report(answer) => drop(answer.send(self.executor.report())),
+            Control::SetPaused(paused) => self.set_paused(paused),
+            Control::Stop => self.begin_to_stop(),
+            Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
+            Control::Timeout => self.executor.on_timeout_asked(),
+            Control::Snapshot => self.executor.on_snapshot_asked(),
+            Control::Transfer(to, answer) => drop(answer.send(self.executor.on_transfer_asked(to))),
+            Control::Change(change, answer) => drop(answer.send(self.executor.on_change_asked(change))),
+        }
+    }
+
+    /// Why the node takes no request now.
+    fn refusal(&self) -> Option<ProposeError> {
+        match self.executor.broken() {
+            Some(_) => Some(self.why_over()),
+            None => self.gateway.is_full().then_some(ProposeError::Overloaded),
+        }
+    }
+
+    fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
+        self.monitor.counters.submitted += 1;
+        let adds = matches!(operation, Operation::Set { .. } | Operation::SetFor { .. });
+        let is_full = || !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into();
+        let full = (adds && is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
+        match self.refusal().or(full) {
+            Some(why) => {
+                self.monitor.counters.rejected += 1;
+                drop(caller.send(Err(why)));
+            }
+            None => self.gateway.execute(now, operation.encode(), session, caller),
+        }
+    }
+
+    fn read(&mut self, now: Mono, key: String, how: ReadHow, caller: Caller<Executed>) {
+        match (self.refusal(), how) {
+            (Some(why), _) => drop(caller.send(Err(why))),
+            (None, ReadHow::Stale) => {
+                let (index, value) = (self.executor.applied(), self.executor.values().get(&key).map(str::to_owned));
+                let term = self.executor.log().term_at(index).unwrap_or_default();
+                self.monitor.counters.reads += 1;
+                drop(caller.send(Ok(Executed { index, term, value })));
+            }
+            (None, _) if self.signer.is_some() => self.execute(now, &Operation::Get { key }, None, caller),
+            (None, how) => self.gateway.read(now, key, how, caller),
+        }
+    }
+
+    /// Gives the node this turn's requests.
+    pub(super) fn submit(&mut self) {
+        if self.work.paused {
+            return;
+        }
+        let reads = self.gateway.take_reads();
+        if !reads.is_empty() {
+            self.executor.on_reads(reads);
+        }
+        match self.gateway.take_proposals(self.clock.now().mono) {
+            none if none.is_empty() => {}
+            proposals if self.signer.is_some() => self.sign(proposals, P::LEADERS_ROTATE),
+            proposals => self.executor.on_proposals(proposals),
+        }
+    }
+
+    /// Signs one bundle for each client's run of proposals. A backup passes its bundles on to the primary by itself.
+    fn sign(&mut self, mut proposals: Vec<Proposal>, to_all: bool) {
+        let Some((cluster, signer)) = self.signer.clone() else { return };
+        proposals.sort_by_key(|proposal| (proposal.client, proposal.number));
+        let mut bytes = 0;
+        let runs = proposals.chunk_by(|last, next| {
+            bytes += last.payload.len();
+            let joins = last.client == next.client && last.number < next.number;
+            let joins = joins && bytes + next.payload.len() <= RUN_BYTES;
+            bytes *= usize::from(joins);
+            joins
+        });
+        for run in runs {
+            let bundle = Arc::new(Bundle::signed(cluster, run.iter().cloned().collect(), &*signer));
+            if to_all {
+                self.send_to_voters(&bundle);
+            }
+            self.executor.on_bundles(self.node, vec![bundle]);
+        }
+    }
+
+    /// Forgets old requests, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
+    pub(super) fn sweep(&mut self, now: Mono) {
+        self.gateway.expire(now);
+        self.work.image.take_if(|(made, image)| *made + image_lifetime(image.len()) < now);
+        if self.signer.is_some() {
+            let late = self.gateway.repeat(now, REPEAT_AFTER);
+            self.sign(late, true);
+        }
+    }
+
+    /// Passes the node's answers to the callers that wait for them.
+    pub(super) fn answer(&mut self, now: Mono) {
+        let mut answers = std::mem::take(&mut self.executor.output.answers);
+        for answer in answers.drain(..) {
+            let term_at = |index| self.executor.log().term_at(index);
+            match self.gateway.answer((answer.client, answer.number), &answer.outcome, term_at) {
+                Some(finished) => self.monitor.on_finished(now, finished, self.executor.output.applying),
+                None if self.peers.is_none() => self.answer_by_relay(answer),
+                None => {}
+            }
+        }
+        self.executor.output.answers = answers;
+    }
+
+    fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
+        let (log, mut bytes) = (self.executor.log(), 0);
+        if after < log.base().index {
+            return Err(Compacted { base: log.base().index });
+        }
+        let mut run = Commits { commands: Vec::new(), through: after };
+        while run.through < self.executor.applied()
+            && bytes < RUN_BYTES
+            && let Some(entry) = log.get(run.through.next())
+        {
+            (run.through, bytes) = (entry.index, bytes + entry.payload.len() + 64);
+            if entry.kind == EntryKind::Command
+                && let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload)
+                && let Some(operation) = Operation::decode(&command)
+                && !matches!(operation, Operation::Get { .. })
+                && operation.key() != FORMAT_KEY
+            {
+                run.commands.push(Commit { index: entry.index, term: entry.term, operation });
+            }
+        }
+        Ok(run)
+    }
+
+    /// Makes one backup at a time, because each takes as much memory as the state.
+    fn back_up(&mut self, answer: oneshot::Sender<Arc<Snapshot>>) {
+        let Some(meta) = self.executor.state_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
+            return;
+        };
+        let (state, busy) = (self.executor.state(), Arc::clone(&self.work.backup));
+        tokio::task::spawn_blocking(move || {
+            let made = state.make();
+            drop(busy);
+            if let Some(made) = made {
+                let meta = SnapshotMeta { digest: made.digest, ..meta };
+                drop(answer.send(Arc::new(Snapshot { meta, data: made.data })));
+            }
+        });
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        self.executor.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64)
+    }
+
+    fn observe(&self, now: Mono) -> Observed {
+        let waited = self.work.unwritten.front().map_or(Span(0), |(_, since)| now - *since);
+        Observed {
+            status: self.executor.status(),
+            last_index: self.executor.log().last_index(),
+            members: self.executor.members().clone(),
+            snapshot_index: self.executor.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            snapshot_bytes: self.snapshot_bytes(),
+            pending: self.gateway.len() as u64,
+            disk_wait: Duration::from_micros(waited.0),
+            broken: self.executor.broken().map(str::to_owned),
+            counters: Counters { forged: self.executor.output.forged, ..self.monitor.counters.clone() },
+        }
+    }
+}
+
+/// How long an image stays available: two seconds, and the time to fetch it at 10 MB a second.
+fn image_lifetime(bytes: usize) -> Span {
+    Span(2_000_000 + bytes as u64 / 10)
+}

@@ -1,0 +1,35 @@
+//! What the native node needs to know about each protocol.
+
+use quorumscope_core::protocols::raft::{self, AllOn, Raft};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::record::{AnyMessage, Recordable};
+use quorumscope_core::replica::epoch::Epochs;
+
+/// A protocol that the native node runs.
+pub(crate) trait Native:
+    Recordable<Message: Send, Hard: Send + Sync, Event: Send, Config: Send> + Send + 'static
+{
+    /// Whether every node needs each request at once, because any of them may lead next.
+    const LEADERS_ROTATE: bool = false;
+
+    /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
+    fn own(_message: AnyMessage) -> Option<Self::Message> {
+        None
+    }
+}
+
+impl Native for Raft<AllOn> {
+    fn own(message: AnyMessage) -> Option<raft::Message> {
+        if let AnyMessage::Raft(message) = message { Some(message) } else { None }
+    }
+}
+
+impl Native for paxos::Paxos<AllOn> {}
+
+impl Native for Epochs<pbft::Pbft<AllOn>> {}
+
+impl Native for Epochs<hybrid::Hybrid<AllOn>> {}
+
+impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
+    const LEADERS_ROTATE: bool = true;
+}

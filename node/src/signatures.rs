@@ -1,0 +1,108 @@
+//! The keys of a node under a Byzantine protocol.
+//!
+//! A node signs its own statements, and the requests of its REST clients. So a client trusts the node that it asks, and
+//! every member may submit requests. No client can sign as the operator.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signer, Verified, Verifier,
+};
+use quorumscope_core::replica::Signers;
+use quorumscope_core::types::NodeId;
+
+use crate::gateway::home;
+
+/// How many verified signatures a node remembers. Proposals and certificates repeat them.
+const REMEMBERED: usize = 1_024;
+
+/// A node's own key.
+#[derive(Debug)]
+pub(crate) struct OwnKey(pub(crate) Arc<dyn Signer>);
+
+impl Signers for OwnKey {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        (self.0.identity() == Identity::Node(node)).then(|| Arc::clone(&self.0))
+    }
+}
+
+/// Signs for one node, and verifies the signatures of all.
+#[derive(Debug)]
+pub(crate) struct Keys {
+    pub(crate) own: Arc<dyn Signer>,
+    members: Members,
+    verified: Verified,
+    claims: Vec<Claim>,
+}
+
+impl Keys {
+    pub(crate) fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
+        let mut ring = Ed25519Ring::default();
+        keys.iter().try_for_each(|(node, key)| ring.register(Identity::Node(*node), *key))?;
+        Ok(Self {
+            own: Arc::new(Ed25519Signer::new(Identity::Node(node), secret)),
+            members: Members { ring, nodes: keys.iter().map(|(node, _)| *node).collect() },
+            verified: Verified::new(REMEMBERED),
+            claims: Vec::new(),
+        })
+    }
+
+    /// Whether all the claims hold that `list` adds.
+    pub(crate) fn hold(&mut self, list: impl FnOnce(&mut Vec<Claim>)) -> bool {
+        self.claims.clear();
+        list(&mut self.claims);
+        self.verified.check(&self.members, &self.claims).is_ok()
+    }
+}
+
+#[derive(Debug)]
+struct Members {
+    ring: Ed25519Ring,
+    nodes: Vec<NodeId>,
+}
+
+impl Verifier for Members {
+    /// A client's requests usually carry the signature of the node that opened its session. A retry may carry another.
+    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+        let home_of = |claim: &Claim| match claim.by {
+            Identity::Client(client) => home(client),
+            Identity::Node(_) => None,
+        };
+        let by = |node: NodeId, claim: &Claim| Claim { by: Identity::Node(node), ..claim.clone() };
+        let usual = |claim: &Claim| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
+        if self.ring.verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
+            return Ok(());
+        }
+        let holds = |claim: &&Claim| match home_of(claim) {
+            Some(_) => self.nodes.iter().any(|node| self.ring.verify(&[by(*node, claim)]).is_ok()),
+            None => self.ring.verify(std::slice::from_ref(claim)).is_ok(),
+        };
+        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::client::request::Bundle;
+    use quorumscope_core::entry::Proposal;
+    use quorumscope_core::types::{ClientId, RequestNumber};
+
+    use super::*;
+    use crate::gateway::client_of;
+
+    #[test]
+    fn members_sign_for_sessions_and_for_no_other_client() {
+        let signer = |number: u8| Ed25519Signer::new(Identity::Node(NodeId(number.into())), [number; 32]);
+        let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
+        let mut keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
+        let session = client_of(NodeId(1), 7);
+        let n1 = ClientId(ClientId::NODES | 1);
+        for (client, by, holds) in
+            [(session, 1, true), (session, 2, true), (session, 3, false), (ClientId::OPERATOR, 1, false), (n1, 2, false)]
+        {
+            let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
+            let bundle = Bundle::signed(9, proposals, &signer(by));
+            assert_eq!(keys.hold(|claims| claims.push(bundle.claim(9))), holds, "{client} by n{by}");
+        }
+    }
+}
