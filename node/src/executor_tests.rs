@@ -9,8 +9,8 @@ use quorumscope_core::protocols::raft::{
     AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply, Snapshots,
 };
 use quorumscope_core::record::Role;
-use quorumscope_core::types::{ClientId, RequestNumber};
-use quorumscope_core::wire::Answer;
+use quorumscope_core::types::{ClientId, RequestNumber, Term};
+use quorumscope_core::wire::{Answer, Frame};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -19,30 +19,26 @@ type Node = Executor<Raft>;
 
 fn start(voters: &[NodeId], image: &DiskImage<HardState>) -> Node {
     let config = Config::new(voters.to_vec(), AllOn);
-    Node::start(&config, N1, image, 7, Clock::since_epoch(crate::clock::unix_now_us()))
+    Node::start(&config, N1, image, 7, Clock::since_epoch(crate::clock::unix_now_us()), None, true)
 }
 
 fn formatted(voters: &[NodeId]) -> DiskImage<HardState> {
     DiskImage::formatted(9, N1, Membership::of(voters.to_vec()))
 }
 
+fn take(node: &mut Node) -> Output<Raft> {
+    std::mem::take(&mut node.output)
+}
+
 /// Completes all writes, as a store would, until none is begun any more.
-fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<Frame>) {
-    let (mut records, mut frames) = (Vec::new(), Vec::new());
-    let mut to_make = None;
+fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<Answer>) {
     loop {
-        let output = node.take_output();
-        records.extend(output.records);
-        frames.extend(output.frames);
-        to_make = output.snapshot.or(to_make);
-        let Some(last) = output.writes.last().map(|write| write.ticket) else {
-            node.to_make = to_make;
-            return (records, frames);
+        let writes = std::mem::take(&mut node.output.writes);
+        let Some(last) = writes.last() else {
+            return (std::mem::take(&mut node.output.records), std::mem::take(&mut node.output.answers));
         };
-        for write in &output.writes {
-            image.apply(write).expect("writes continue the log");
-        }
-        node.on_written(last);
+        writes.iter().for_each(|write| image.apply(write).expect("writes continue the log"));
+        node.on_written(last.ticket);
     }
 }
 
@@ -63,8 +59,8 @@ fn a_single_node_elects_itself_commits_and_answers() {
     sync(&mut node, &mut image);
     assert_eq!(node.report().status.role, Role::Leader);
     node.on_request(request_id(1), open_session());
-    let (records, frames) = sync(&mut node, &mut image);
-    let [Frame::Answer(answer)] = frames.as_slice() else { panic!("one answer, not {frames:?}") };
+    let (records, answers) = sync(&mut node, &mut image);
+    let [answer] = answers.as_slice() else { panic!("one answer, not {answers:?}") };
     assert!(matches!(answer.outcome, Outcome::Applied { .. }));
     let answered = records.iter().find(|record| record.id == answer.id).expect("the answer's record");
     assert!(matches!(answered.body, Body::Answered { .. }));
@@ -81,12 +77,12 @@ fn a_message_that_waits_for_a_write_leaves_only_once_it_is_durable() {
         transfer: false,
     };
     node.on_message(N2, RecordId { origin: N2, sequence: 1 }, Message::RequestVote(request));
-    let output = node.take_output();
-    assert!(output.frames.is_empty(), "a vote is a promise: {:?}", output.frames);
+    let output = take(&mut node);
+    assert!(output.messages.is_empty(), "a vote is a promise: {:?}", output.messages);
     assert!(output.records.iter().any(|record| matches!(record.body, Body::Sent { after: Some(_), .. })));
     node.on_written(output.writes.last().expect("the vote is written").ticket);
-    let output = node.take_output();
-    assert!(matches!(output.frames.as_slice(), [Frame::Peer(envelope)] if envelope.to == N2));
+    let output = take(&mut node);
+    assert!(matches!(output.messages.as_slice(), [message] if message.to == N2));
     assert!(output.records.iter().any(|record| matches!(record.body, Body::Departed { .. })));
 }
 
@@ -101,8 +97,8 @@ fn a_full_log_refuses_what_it_could_not_send_in_one_frame() {
     for number in 1..2_000 {
         let proposal = Proposal { number: RequestNumber(number), payload: payload.clone(), ..open_session() };
         node.on_request(request_id(number), proposal);
-        let (_, frames) = sync(&mut node, &mut image);
-        if let Some(Frame::Answer(Answer { outcome: Outcome::Overloaded, .. })) = frames.first() {
+        let (_, answers) = sync(&mut node, &mut image);
+        if let Some(Answer { outcome: Outcome::Overloaded, .. }) = answers.first() {
             refused = Some(number);
             break;
         }
@@ -112,9 +108,22 @@ fn a_full_log_refuses_what_it_could_not_send_in_one_frame() {
     let records = Frame::Records(quorumscope_core::wire::Records {
         round: Some(1),
         at: Time(0),
-        records: node.take_output().records,
+        records: take(&mut node).records,
     });
     assert!(Frame::decode(&records.encode()).is_ok(), "the whole state fits into a frame");
+}
+
+#[test]
+fn observers_see_the_end_of_a_log_that_exceeds_a_frame() {
+    let mut image = formatted(&[N1]);
+    let mut node = start(&[N1], &image);
+    node.on_timeout_asked();
+    sync(&mut node, &mut image);
+    node.on_proposals(vec![Proposal { payload: vec![0; 1 << 19].into(), ..open_session() }; 10]);
+    sync(&mut node, &mut image);
+    node.record_state(false, false);
+    let Body::NodeState(state) = &take(&mut node).records[0].body else { panic!("the state comes first") };
+    assert_eq!((state.base.index, state.log.len()), (LogIndex(6), 5));
 }
 
 #[test]
@@ -123,26 +132,28 @@ fn with_snapshots_a_log_that_would_be_full_goes_on_and_a_restart_finds_the_state
     let snapshots = Snapshots { threshold_bytes: 64 << 10, retained_entries: 4, ..Snapshots::default() };
     let config = Config { snapshots, ..Config::new(vec![N1], AllOn) };
     let clock = Clock::since_epoch(crate::clock::unix_now_us());
-    let mut node = Node::start(&config, N1, &image, 7, clock);
+    let mut node = Node::start(&config, N1, &image, 7, clock, None, true);
     node.on_timeout_asked();
     sync(&mut node, &mut image);
     let payload = Bytes::from(vec![0; quorumscope_core::wire::MAX_OPERATION_BYTES]);
     for number in 1..2_000 {
         let proposal = Proposal { number: RequestNumber(number), payload: payload.clone(), ..open_session() };
         node.on_request(request_id(number), proposal);
-        let (_, frames) = sync(&mut node, &mut image);
-        let answered = |frame: &Frame| matches!(frame, Frame::Answer(answer) if answer.outcome != Outcome::Overloaded);
-        assert!(frames.iter().any(answered), "request {number}");
-        if let Some(state) = node.to_make.take() {
-            node.on_snapshot_made(state.make());
+        let (_, answers) = sync(&mut node, &mut image);
+        let answered = |answer: &Answer| answer.outcome != Outcome::Overloaded;
+        assert!(answers.iter().any(answered), "request {number}");
+        if let Some(state) = node.output.snapshots.pop() {
+            let made = state.make().expect("the last snapshot is readable");
+            assert_eq!((made.index, made.digest), node.report().state, "the rebuilt state is the node's");
+            node.on_snapshot_made(made);
             sync(&mut node, &mut image);
         }
     }
     assert!(image.log.len() < 40 && image.base.index > LogIndex(1_900), "{} entries", image.log.len());
     let before = node.report().state;
-    let node = Node::start(&config, N1, &image, 8, clock);
+    let node = Node::start(&config, N1, &image, 8, clock, None, true);
     assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);
-    assert!(node.report().state.0 <= before.0 && !node.is_broken());
+    assert!(node.report().state.0 <= before.0 && node.broken().is_none());
 }
 
 #[test]
@@ -170,7 +181,7 @@ fn a_restarted_node_numbers_on_and_applies_its_log_again() {
     let before = (node.report().state, node.sequence);
     image.incarnation = Incarnation(image.incarnation.0 + 1);
     std::thread::sleep(std::time::Duration::from_millis(2)); // a start takes longer than its records are many
-    let mut node = Node::start(&Config::new(vec![N1], AllOn), N1, &image, 8, node.clock);
+    let mut node = Node::start(&Config::new(vec![N1], AllOn), N1, &image, 8, node.clock, None, true);
     assert!(node.sequence > before.1);
     node.on_timeout_asked();
     sync(&mut node, &mut image);
@@ -182,12 +193,12 @@ fn a_restarted_node_numbers_on_and_applies_its_log_again() {
 fn a_broken_node_is_not_stepped_again() {
     let mut node = start(&[N1], &formatted(&[N1]));
     node.halt(None, "a fact");
-    node.take_output();
+    take(&mut node);
     node.on_timeout_asked();
     node.on_wake();
-    assert!(node.is_broken());
+    assert!(node.broken().is_some());
     assert_eq!(node.next_deadline(), None);
-    assert!(node.take_output().writes.is_empty());
+    assert!(take(&mut node).writes.is_empty());
 }
 
 /// Only a voter can take over: with anybody else the leader would wait for an election timeout in vain.

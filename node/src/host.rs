@@ -5,11 +5,12 @@
 //!
 //! It records crashes, cut links and client operations under `NodeId(0)`.
 //!
-//! Read `commands` next, then `records`.
+//! Read `commands` next, then `records` and `stores`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
-use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState};
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
 use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
@@ -22,10 +23,10 @@ use crate::entropy::{NoEntropy, random_seed};
 use crate::executor::Report;
 use crate::link::{Address, Link, LinkEvent};
 use crate::node::{Node, NodeSettings, StartError};
-use crate::store::MemoryStore;
 
 mod commands;
 mod records;
+mod stores;
 
 use commands::Progress;
 
@@ -44,6 +45,8 @@ pub struct HostSettings {
     pub config: Config<AllOn>,
     /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
     pub spares: u32,
+    /// The folder that keeps the nodes' stores. Without one they end with the process.
+    pub data: Option<PathBuf>,
     /// `ws://host:port/peer`.
     pub url: String,
     /// The room's name.
@@ -61,8 +64,11 @@ pub enum HostError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A node does not start.
-    #[error(transparent)]
-    Node(#[from] StartError),
+    #[error("{0} does not start: {1}")]
+    Node(NodeId, StartError),
+    /// The data folder cannot be used.
+    #[error("{0}: {1}")]
+    Data(PathBuf, String),
     /// There are no random bytes.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
@@ -85,7 +91,7 @@ impl Host {
     /// Starts the nodes and joins the room.
     ///
     /// # Errors
-    /// The settings make no sense, or there is no randomness.
+    /// The settings make no sense, a store cannot be used, or there is no randomness.
     pub fn start(settings: HostSettings) -> Result<Self, HostError> {
         settings.config.validate()?;
         let mut owner = Owner::new(settings)?;
@@ -113,7 +119,7 @@ impl Host {
 
 /// One node of the host's own.
 struct Owned {
-    store: MemoryStore<HardState>,
+    store: stores::Kept,
     state: Lifecycle,
 }
 
@@ -147,26 +153,24 @@ struct Owner {
 impl Owner {
     fn new(settings: HostSettings) -> Result<Self, HostError> {
         let epoch_unix_us = unix_now_us();
-        let id = random_seed()?;
         let voters = settings.config.voters.clone();
         let after = voters.last().map_or(0, |last| last.0);
         let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
         let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
+        let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
         let hello = Hello {
             role: Role::Host,
             room: settings.room.clone(),
             token: settings.host_token.clone(),
             cluster: Some(id),
         };
-        let own = |node: &NodeId| {
-            (*node, Owned { store: MemoryStore::formatted(id, *node, &voters), state: Lifecycle::Down })
-        };
+        let owned = stores.into_iter().map(|store| Owned { store, state: Lifecycle::Down });
         Ok(Self {
             clock: Clock::since_epoch(epoch_unix_us),
             link: Link::keep(Address { url: settings.url.clone(), hello }, random_seed()?),
             up: false,
             lost: false,
-            nodes: nodes.iter().map(own).collect(),
+            nodes: nodes.iter().copied().zip(owned).collect(),
             client: Client::new(CLIENT, nodes.clone()),
             cut: BTreeSet::new(),
             sequence: 0,
@@ -190,7 +194,7 @@ impl Owner {
                     Ability::Members,
                     Ability::Read,
                 ],
-                store: StoreKind::Memory,
+                store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
             },
             settings,
         })
@@ -328,7 +332,7 @@ impl Owner {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
         if let Lifecycle::Ending { order, .. } = owned.state {
             owned.state = Lifecycle::Down;
-            let survived = owned.store.last_ticket();
+            let survived = owned.store.memory.last_ticket();
             let crashed = self.record(Some(node), None, Body::Crashed { survived });
             self.record_down(node, Some(crashed));
             self.done(order, None);
@@ -346,12 +350,14 @@ impl Owner {
             node,
             cluster: self.cluster.id,
             config: self.settings.config.clone(),
-            relay: Address { url: self.settings.url.clone(), hello },
+            relay: Some(Address { url: self.settings.url.clone(), hello }),
             seed: random_seed()?,
             clock: self.clock,
         };
         if let Some(owned) = self.nodes.get_mut(&node) {
-            let started = Node::start(settings, owned.store.clone())?;
+            let store = owned.store.open().map_err(StartError::from);
+            let started = store.and_then(|store| Node::start(settings, store));
+            let started = started.map_err(|error| HostError::Node(node, error))?;
             owned.state = Lifecycle::Running { node: started, paused: false };
         }
         Ok(())

@@ -31,6 +31,7 @@ mod relay;
 mod requests;
 
 use life::{EventLoop, Inboxes};
+pub(crate) use requests::STATE_QUOTA_BYTES;
 
 /// Requests that wait for the event loop. Further callers wait for room.
 const CONTROL_QUEUE: usize = 4_096;

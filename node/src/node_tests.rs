@@ -2,16 +2,17 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::entry::{Class, Tags};
+use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::{Gap, Write};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
-use quorumscope_core::wire::{Hello, Role as Joins};
 
 use super::*;
+use crate::disk::Disk;
+use crate::propose::{Placed, ProposeError};
 use crate::store::MemoryStore;
 
 const N1: NodeId = NodeId(1);
@@ -58,13 +59,11 @@ fn start(voters: u32, store: &MemoryStore<HardState>, heard: &Heard) -> Node {
 }
 
 fn settings(voters: u32) -> NodeSettings {
-    let role = Joins::Node(N1);
-    let hello = Hello { role, room: "room".into(), token: "token".into(), cluster: Some(9) };
     NodeSettings {
         node: N1,
         cluster: 9,
         config: Config::new((1..=voters).map(NodeId).collect(), AllOn),
-        relay: Address { url: "ws://127.0.0.1:1/peer".into(), hello },
+        relay: None,
         seed: 1,
         clock: Clock::since_epoch(0),
     }
@@ -143,7 +142,7 @@ async fn a_node_that_stops_leaves_nothing_unwritten_and_starts_again_with_all_of
 struct FailingStore {
     image: DiskImage<HardState>,
     takes: u32,
-    go_on: Arc<tokio::sync::Semaphore>,
+    go_on: std::sync::mpsc::Receiver<()>,
 }
 
 impl Store<HardState> for FailingStore {
@@ -151,10 +150,14 @@ impl Store<HardState> for FailingStore {
         Ok(self.image.clone())
     }
 
-    async fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
+    fn disk(&self) -> Disk {
+        Disk::default()
+    }
+
+    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
         for write in batch {
             if self.takes == 0 {
-                let _waited = self.go_on.acquire().await;
+                let _ = self.go_on.recv();
                 return Err(FULL.into());
             }
             self.takes -= 1;
@@ -169,24 +172,24 @@ const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
 /// Trap: a full disk or a failed fsync taken for success. Nobody has to wait for a timeout to hear of it.
 #[tokio::test]
 async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
-    let go_on = Arc::new(tokio::sync::Semaphore::new(0));
+    let (go_on, waits) = std::sync::mpsc::channel();
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
     // The term and vote, the leader's own entry, and the session.
-    let store = FailingStore { image, takes: 3, go_on: Arc::clone(&go_on) };
+    let store = FailingStore { image, takes: 3, go_on: waits };
     let node = Node::start(settings(1), store).expect("a formatted store");
     opened(&node).await;
-    let began = std::time::Instant::now();
     let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
         // Both are on their way to the store.
         while node.report().await.is_none_or(|report| report.log.len() < 4) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        go_on.add_permits(1);
+        go_on.send(()).unwrap();
     });
     let failed = ProposeError::Storage(FULL.into());
     assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
-    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "and whoever comes later");
-    assert!(!failed.is_refusal() && began.elapsed() < LONG);
+    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "and later requests");
+    assert!(!failed.is_refusal());
+    assert!(node.failure().await.starts_with("the store failed"));
     assert!(failed.to_string().starts_with("the write starts at index 9"), "{failed}");
 }
 

@@ -4,13 +4,14 @@
 //! submits proposals. The host refuses, with a reason, commands that need a simulation or do not fit the node's state.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorumscope_core::event::{ChangeRefusal, TransferRefusal};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
-use quorumscope_core::record::{Command, Direction, Endpoint};
-use quorumscope_core::types::NodeId;
+use quorumscope_core::record::{Body, Command, Direction, Endpoint};
+use quorumscope_core::types::{NodeId, Span};
 use quorumscope_core::wire::{Code, Problem};
 
 use super::{CLIENT, GONE_WITHIN, Lifecycle, Owned, Owner};
@@ -25,6 +26,7 @@ impl Owner {
             Command::Resume(node) => self.set_paused(node, false).await?,
             Command::Timeout(node) => self.fire_timer(node).await?,
             Command::Snapshot(node) => self.take_snapshot(node).await?,
+            Command::Disk { node, latency: (_, longest) } => self.slow_disk(node, longest)?,
             Command::Transfer { from, to } => self.transfer(from, to).await?,
             Command::Reconfigure { node, change } => self.change_members(node, change).await?,
             Command::Read { to, how, query } => self.read(to, how, &query)?,
@@ -98,6 +100,7 @@ impl Owner {
         match std::mem::replace(&mut owned.state, Lifecycle::Down) {
             Lifecycle::Running { node, .. } => {
                 owned.state = Lifecycle::Ending { order, until };
+                owned.store.release();
                 node.kill().await;
                 Ok(Progress::Later)
             }
@@ -111,7 +114,7 @@ impl Owner {
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match owned(&mut self.nodes, node)?.state {
             Lifecycle::Down => {
-                self.start(node).map_err(|error| Code::WrongState.with(format!("{node} cannot start: {error}")))
+                self.start(node).map_err(|error| Code::WrongState.with(error.to_string()))
             }
             Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
             Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
@@ -146,6 +149,17 @@ impl Owner {
                 Err(Code::WrongState.with(format!("only a running node can make a snapshot, and {id} does not run")))
             }
         }
+    }
+
+    fn slow_disk(&mut self, node: NodeId, delay: Span) -> Result<(), Problem> {
+        owned(&mut self.nodes, node)?.store.slow(Duration::from_micros(delay.0));
+        let text = match delay.0 / 1_000 {
+            0..=2 => format!("the disk of {node} runs at full speed"),
+            3_600_000.. => format!("the disk of {node} hangs"),
+            millis => format!("the disk of {node} waits {millis} ms before each write"),
+        };
+        self.record(Some(node), None, Body::ConditionChanged { text });
+        Ok(())
     }
 
     async fn transfer(&mut self, from: NodeId, to: NodeId) -> Result<(), Problem> {

@@ -32,7 +32,7 @@ impl Owner {
 
     /// What is left of a node that is down.
     pub(super) fn record_down(&mut self, node: NodeId, cause: Option<RecordId>) {
-        let Some(image) = self.nodes.get(&node).map(|owned| owned.store.image()) else { return };
+        let Some(image) = self.nodes.get(&node).map(|owned| owned.store.memory.image()) else { return };
         let state = NodeState {
             incarnation: image.incarnation,
             up: false,
