@@ -144,6 +144,11 @@ impl<P: Recordable> Executor<P> {
         executor
     }
 
+    /// Counts the time of its records from this moment of unix time.
+    pub(crate) fn set_epoch(&mut self, epoch_unix_us: u64) {
+        self.clock = Clock::since_epoch(epoch_unix_us);
+    }
+
     /// Starts or stops recording.
     pub(crate) fn set_watched(&mut self, watched: bool) {
         self.watched = watched;
@@ -261,6 +266,11 @@ impl<P: Recordable> Executor<P> {
     pub(crate) fn tell(&mut self, text: &str) {
         self.read_clock();
         self.record(None, Body::ConditionChanged { text: text.into() });
+    }
+
+    /// An answer stays in the process.
+    pub(crate) fn on_answer_taken(&mut self, message: RecordId) {
+        self.record(Some(message), Body::Delivered { message });
     }
 
     /// An answer for a client of the relay leaves the node.

@@ -19,10 +19,12 @@ mod connection;
 mod embedding;
 mod guard;
 mod limits;
+mod order;
 mod page;
 mod room;
 mod server;
 mod stream;
+mod tokens;
 
-pub use room::{RoomSettings, Tokens};
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
+pub use tokens::{RoomSettings, Tokens};

@@ -15,53 +15,12 @@ use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
 use quorumscope_core::wire::{
     Answer, Batch, Cluster, Code, Envelope, Frame, Hello, Problem, Question, RELAY, Records, Request, Role,
 };
-use subtle::ConstantTimeEq as _;
 use tokio::sync::{mpsc, watch};
 
 use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_ORDERS};
+use crate::order::{Item, Order};
 use crate::stream::{Cursor, Next, Stream};
-
-/// What a room is called and who may join it.
-#[derive(Clone, Debug)]
-pub struct RoomSettings {
-    /// The room's name in the page's URL.
-    pub name: String,
-    /// The secrets of its roles.
-    pub tokens: Tokens,
-}
-
-/// The secret of each role. Long and random: nothing else keeps strangers out.
-#[derive(Clone)]
-pub struct Tokens {
-    /// For nodes.
-    pub node: String,
-    /// For those who only look.
-    pub observer: String,
-    /// For those who may command.
-    pub controller: String,
-    /// For the one that owns the cluster.
-    pub host: String,
-}
-
-/// Says nothing: secrets do not belong in logs.
-impl core::fmt::Debug for Tokens {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("Tokens(…)")
-    }
-}
-
-impl Tokens {
-    /// Whether `token` is the secret of `role`, in a time that does not depend on where they differ.
-    fn admit(&self, role: Role, token: &str) -> bool {
-        let secret = match role {
-            Role::Node(_) => &self.node,
-            Role::Observer => &self.observer,
-            Role::Controller => &self.controller,
-            Role::Host => &self.host,
-        };
-        !secret.is_empty() && bool::from(secret.as_bytes().ct_eq(token.as_bytes()))
-    }
-}
+use crate::tokens::RoomSettings;
 
 /// One room.
 #[derive(Debug)]
@@ -106,6 +65,8 @@ struct State {
     next_order: u64,
     /// Records of the relay's own: gaps and beginnings.
     own_records: u64,
+    /// `Some` in a room that only watches its nodes.
+    order: Option<Order>,
 }
 
 #[derive(Debug)]
@@ -128,6 +89,7 @@ impl Room {
             orders: BTreeMap::new(),
             next_order: 1,
             own_records: 0,
+            order: None,
         };
         Self { settings, state: Mutex::new(state) }
     }
@@ -135,6 +97,12 @@ impl Room {
     /// No step panics half way, so a poisoned lock still guards a whole state.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes it a room that watches nodes with direct links. It needs no host.
+    pub(crate) fn watch(&self, cluster: Cluster) {
+        let mut state = self.state();
+        (state.cluster, state.order) = (Some(cluster), Some(Order::default()));
     }
 
     /// Whether the hello's token is that of its role.
@@ -202,6 +170,7 @@ impl Room {
                     }
                 }
                 state.tell_host(&Frame::Left(node));
+                state.lose_sight_of(node);
             }
             Role::Host => {
                 state.host = None;
@@ -382,26 +351,53 @@ impl State {
 
     /// Takes a member's records into the stream.
     fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
-        for mut record in records.records {
-            let own = match role {
+        let is_own = |record: &Record| match role {
                 Role::Node(node) => record.id.origin == node && record.node == Some(node),
                 Role::Host => record.id.origin == NodeId(0),
                 Role::Observer | Role::Controller => false,
-            };
-            if !own {
-                return Err(Code::NotAllowed.with("records of others may not be published"));
-            }
-            record.at = self.stream.time_of(record.at);
-            self.settle_message(&record);
-            self.stream.push(record.at, Batch::encode(&record));
+        };
+        if !records.records.iter().all(is_own) {
+            return Err(Code::NotAllowed.with("records of others may not be published"));
         }
-        if let Some(round) = records.round {
-            self.stream.answered(role, round, Instant::now());
+        let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
+        let items = items.chain(records.round.map(Item::Round));
+        if let (Some(order), Role::Node(node)) = (&mut self.order, role) {
+            let ready = order.take(node, items, Instant::now());
+            ready.into_iter().for_each(|(node, item)| self.append(Role::Node(node), item));
+        } else {
+            items.for_each(|item| self.append(role, item));
         }
         if self.stream.wants_round() {
             self.begin_round();
         }
         Ok(())
+    }
+
+    fn append(&mut self, role: Role, item: Item) {
+        match item {
+            Item::Record(mut record) => {
+                record.at = self.stream.time_of(record.at);
+                self.settle_message(&record);
+                self.stream.push(record.at, Batch::encode(&record));
+            }
+            Item::Round(round) => self.stream.answered(role, round, Instant::now()),
+            Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
+        }
+    }
+
+    /// The relay cannot tell a watched node that crashed from one that lost only this connection.
+    fn lose_sight_of(&mut self, node: NodeId) {
+        let Some(order) = &mut self.order else { return };
+        order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
+        let text = format!("{node} left the relay, and is shown as crashed until it returns");
+        self.append_own(Some(node), Body::ConditionChanged { text });
+        self.append_own(Some(node), Body::Crashed { survived: None });
+    }
+
+    fn append_own(&mut self, node: Option<NodeId>, body: Body) {
+        let at = self.stream.time_of(self.now());
+        let record = self.own_record(at, node, body);
+        self.stream.push(at, record);
     }
 
     /// A message that has arrived, or is lost, is not on its way any more.
@@ -437,18 +433,18 @@ impl State {
                 clients: cluster.clients.clone(),
                 seed: None,
             };
-            marks.push(&self.own_record(at, Body::Began(began)));
+            marks.push(&self.own_record(at, None, Body::Began(began)));
         }
         if missing > 0 {
-            marks.push(&self.own_record(at, Body::Gap { missing: Some(missing) }));
+            marks.push(&self.own_record(at, None, Body::Gap { missing: Some(missing) }));
         }
         (!marks.is_empty()).then(|| marks.finish(at))
     }
 
-    fn own_record(&mut self, at: Time, body: Body) -> Bytes {
+    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Bytes {
         self.own_records += 1;
         let id = RecordId { origin: RELAY, sequence: self.own_records };
-        Batch::encode(&Record { id, cause: None, at, node: None, mono: Mono(0), body })
+        Batch::encode(&Record { id, cause: None, at, node, mono: Mono(0), body })
     }
 }
 

@@ -52,6 +52,15 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn on_link(&mut self, event: LinkEvent) {
         let Some(relay) = &mut self.relay else { return };
         match event {
+            // A node with direct links records from the moment that it knows the relay's epoch.
+            LinkEvent::Up if self.peers.is_some() => {}
+            LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
+                (relay.up, relay.lost) = (true, false);
+                self.executor.output.records.clear();
+                self.executor.set_epoch(cluster.epoch_unix_us);
+                self.executor.set_watched(true);
+                self.executor.record_state(true, false);
+            }
             LinkEvent::Up => {
                 relay.up = true;
                 self.executor.set_watched(true);

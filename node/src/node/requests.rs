@@ -16,6 +16,7 @@ use quorumscope_core::types::{LogIndex, Mono, Span};
 use tokio::sync::oneshot;
 
 use super::life::EventLoop;
+use crate::gateway::Finished;
 use crate::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
 use crate::observed::{Counters, Observed};
 use crate::propose::ProposeError;
@@ -151,9 +152,12 @@ impl<P: Native> EventLoop<P> {
         for answer in answers.drain(..) {
             let term_at = |index| self.executor.log().term_at(index);
             match self.gateway.answer((answer.client, answer.number), &answer.outcome, term_at) {
-                Some(finished) => self.monitor.on_finished(now, finished, self.executor.output.applying),
                 None if self.peers.is_none() => self.answer_by_relay(answer),
-                None => {}
+                finished => {
+                    self.executor.on_answer_taken(answer.id);
+                    let finished = finished.unwrap_or(Finished::Other);
+                    self.monitor.on_finished(now, finished, self.executor.output.applying);
+                }
             }
         }
         self.executor.output.answers = answers;

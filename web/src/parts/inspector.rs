@@ -19,7 +19,7 @@ use yew::prelude::*;
 use super::glossary::{explained, hinted};
 use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
-use super::operations::{actions_of_liar, actions_of_link, actions_of_message, actions_of_node};
+use super::operations::{actions_of_disk, actions_of_liar, actions_of_link, actions_of_message, actions_of_node};
 use crate::model::Action;
 use crate::model::insight::{Insight, Lies, Line, Unsent, Why};
 use crate::model::selection::Selection;
@@ -169,6 +169,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
             { on_their_way(id, props) }
             if props.offers.network { { links(id, props) } }
+            if props.offers.crash { { actions_of_disk(id, &props.on) } }
         </>
     }
 }

@@ -1,7 +1,8 @@
 //! What can be done to what is selected?
 
 use quorumscope_core::record::{Command, Direction, Endpoint};
-use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_core::types::{NodeId, RecordId, Span};
+use quorumscope_lab::sim::HANGS;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Liveness, NodeView, View};
@@ -54,6 +55,21 @@ pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers,
         },
     };
     html! { <div class="actions">{ buttons }</div> }
+}
+
+/// Slows a node's disk, lets it hang, or restores its usual speed.
+pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
+    let set = |text, test, latency| button("", text, test, None, Command::Disk { node, latency }, on);
+    html! {
+        <details data-testid="disk-faults">
+            <summary>{ act::DISK }</summary>
+            <div class="actions">
+                { set(act::DISK_SLOW, "disk-slow", (Span::from_millis(100), Span::from_millis(100))) }
+                { set(act::DISK_HANG, "disk-hang", (HANGS, HANGS)) }
+                { set(act::DISK_NORMAL, "disk-normal", (Span(500), Span(2_000))) }
+            </div>
+        </details>
+    }
 }
 
 /// The ways in which a node can be made to lie; nothing where nodes believe each other.

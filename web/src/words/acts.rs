@@ -29,6 +29,14 @@ pub mod act {
     pub const RESUME: &str = "Resume";
     /// Fire its timer.
     pub const TIMEOUT: &str = "Time out now";
+    /// Above the faults of its disk.
+    pub const DISK: &str = "Speed of its disk";
+    /// Each write takes long.
+    pub const DISK_SLOW: &str = "Slow: 100 ms";
+    /// No write finishes.
+    pub const DISK_HANG: &str = "Hang";
+    /// Neither.
+    pub const DISK_NORMAL: &str = "Normal";
     /// Let it make a snapshot.
     pub const SNAPSHOT: &str = "Snapshot";
     /// The leader hands over to it.

@@ -59,7 +59,7 @@ pub mod bar {
     pub const RULE_OFF: &str = "rule off: ";
     /// The live cluster's own caveat.
     pub const LIVE_NOTE: &str =
-        "The stores of these nodes are in memory: they outlive a crash and a restart, but not the end of serve.";
+        "A node's store survives a crash. It survives the end of serve if it is on disk (--data or --watch).";
     /// The panel of the scenario, on a phone.
     pub const OPEN_LESSON: &str = "Scenario";
     /// The inspector, on a phone.

@@ -73,7 +73,7 @@ pub mod lesson {
     pub const COMPUTING: &str = "Not there yet";
     /// A live cluster.
     pub const LIVE_TEXT: &str =
-        "These are native nodes. They talk through the relay, and the page shows the records that they send.";
+        "These are native nodes. The page shows the records that they send to the relay.";
     /// What to try with it.
     pub const LIVE_TRIES: [&str; 3] = [
         "Select the leader and crash it. Once their timers have run out, the others elect the next.",

@@ -1,0 +1,123 @@
+//! The order of records from nodes that talk to each other directly.
+//!
+//! The relay does not carry their messages, so an arrival can reach it before its departure, and it sees no loss. It
+//! holds a node's records back until the departure has come, and reports a message as lost if no arrival follows.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::{NodeId, RecordId};
+
+/// An arrival waits this long for its departure. The sender may have no connection to the relay.
+const HELD_FOR: Duration = Duration::from_millis(200);
+
+/// A message counts as lost after this time.
+const LOST_AFTER: Duration = Duration::from_secs(1);
+
+/// The most records that wait for one node, and the most messages on their way.
+const MAX_KEPT: usize = 16_384;
+
+/// A part of a node's stream.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Item {
+    Record(Box<Record>),
+    /// The node has answered this round.
+    Round(u64),
+    /// No node received this message.
+    Lost(RecordId),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Order {
+    held: BTreeMap<NodeId, VecDeque<(Instant, Item)>>,
+    on_their_way: BTreeMap<RecordId, Instant>,
+}
+
+impl Order {
+    /// Takes a node's next items, and returns those of all nodes that may enter the stream now.
+    pub(crate) fn take(&mut self, node: NodeId, items: impl Iterator<Item = Item>, now: Instant) -> Vec<(NodeId, Item)> {
+        self.held.entry(node).or_default().extend(items.map(|item| (now, item)));
+        let mut ready = Vec::new();
+        loop {
+            let before = ready.len();
+            for (node, queue) in &mut self.held {
+                while queue.front().is_some_and(|(since, item)| {
+                    now >= *since + HELD_FOR || queue.len() > MAX_KEPT || is_ready(item, &self.on_their_way)
+                }) && let Some((_, item)) = queue.pop_front()
+                {
+                    track(&item, &mut self.on_their_way, now);
+                    ready.push((*node, item));
+                }
+            }
+            if ready.len() == before {
+                break;
+            }
+        }
+        let is_full = self.on_their_way.len() > MAX_KEPT;
+        let lost = self.on_their_way.extract_if(.., |_, since| is_full || now >= *since + LOST_AFTER);
+        ready.extend(lost.map(|(message, _)| (message.origin, Item::Lost(message))));
+        ready
+    }
+
+    /// The items of a node that has left.
+    pub(crate) fn release(&mut self, node: NodeId, now: Instant) -> Vec<(NodeId, Item)> {
+        let items = self.held.remove(&node).unwrap_or_default().into_iter().map(|(_, item)| item);
+        items.inspect(|item| track(item, &mut self.on_their_way, now)).map(|item| (node, item)).collect()
+    }
+}
+
+fn is_ready(item: &Item, on_their_way: &BTreeMap<RecordId, Instant>) -> bool {
+    let Item::Record(record) = item else { return true };
+    let Body::Delivered { message } = &record.body else { return true };
+    message.origin == record.id.origin || on_their_way.contains_key(message)
+}
+
+fn track(item: &Item, on_their_way: &mut BTreeMap<RecordId, Instant>, now: Instant) {
+    let Item::Record(record) = item else { return };
+    if let Body::Departed { message, .. } = record.body {
+        on_their_way.insert(message, now);
+    } else if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body {
+        on_their_way.remove(message);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::{Mono, Time};
+
+    use super::*;
+
+    const MESSAGE: RecordId = RecordId { origin: NodeId(1), sequence: 1 };
+    const DEPARTED: Body = Body::Departed { message: MESSAGE, arrives: None, duplicate: false };
+    const DELIVERED: Body = Body::Delivered { message: MESSAGE };
+
+    fn item(node: u32, body: Body) -> (NodeId, Item) {
+        let id = RecordId { origin: NodeId(node), sequence: 2 };
+        let record = Record { id, cause: None, at: Time(0), node: Some(id.origin), mono: Mono(0), body };
+        (id.origin, Item::Record(Box::new(record)))
+    }
+
+    fn take(order: &mut Order, (node, item): (NodeId, Item), now: Instant) -> Vec<(NodeId, Item)> {
+        order.take(node, [item].into_iter(), now)
+    }
+
+    #[test]
+    fn an_arrival_and_all_after_it_wait_for_the_departure() {
+        let (mut order, now) = (Order::default(), Instant::now());
+        assert_eq!(take(&mut order, item(2, DELIVERED), now), []);
+        assert_eq!(take(&mut order, item(2, Body::Paused), now), []);
+        let ready = take(&mut order, item(1, DEPARTED), now);
+        assert_eq!(ready, [item(1, DEPARTED), item(2, DELIVERED), item(2, Body::Paused)]);
+        assert_eq!(order.take(NodeId(1), [].into_iter(), now + LOST_AFTER), []);
+    }
+
+    #[test]
+    fn neither_half_of_a_message_waits_for_ever() {
+        let (mut order, now) = (Order::default(), Instant::now());
+        take(&mut order, item(2, DELIVERED), now);
+        assert_eq!(order.take(NodeId(3), [].into_iter(), now + HELD_FOR), [item(2, DELIVERED)]);
+        take(&mut order, item(1, DEPARTED), now);
+        assert_eq!(order.take(NodeId(3), [].into_iter(), now + LOST_AFTER), [(NodeId(1), Item::Lost(MESSAGE))]);
+    }
+}
