@@ -10,13 +10,13 @@ use std::process::ExitCode;
 
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
 use quorumscope_core::types::{NodeId, Span};
-use quorumscope_node::{Host, HostError, HostSettings, NoEntropy, random_token};
+use quorumscope_core::wire::{Cluster, StoreKind};
+use quorumscope_node::config::{ConfigError, NodeConfig, Role};
+use quorumscope_node::{Host, HostError, HostSettings, NoEntropy, ROOM, random_token, unix_now_us};
 use quorumscope_relay::{PEER_PATH, Relay, RelayError, RoomSettings, Settings, Tokens};
 
+use crate::native::told_to_stop;
 use crate::number::whole;
-
-/// Name of the only room.
-const ROOM: &str = "main";
 
 /// When native nodes make snapshots: a node's log stays far below what fits into one frame, and a node that was away
 /// for a moment needs none.
@@ -47,6 +47,12 @@ pub struct Serve {
     /// Network profile for timeouts and windows: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = crate::explore::settings)]
     profile: Profile,
+    /// Folder that keeps the nodes' logs, so that the cluster survives a restart [default: in memory]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// Start no nodes, and show the cluster of this node.toml. Its `relay.token_file` holds the nodes' token
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "spares", "profile", "data"])]
+    watch: Option<PathBuf>,
     /// Folder of the built page [default: dist, where `cargo xtask page` builds it]
     #[arg(long, value_name = "DIR")]
     page: Option<PathBuf>,
@@ -67,6 +73,10 @@ enum ServeError {
     #[error("there is no page in {0}: build it with `cargo xtask page`, or name its folder with --page DIR")]
     NotBuilt(PathBuf),
     #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error("{0}; write a long random secret into a file, and set `url` and `token_file` in [relay] of each node")]
+    NoToken(String),
+    #[error(transparent)]
     Relay(#[from] RelayError),
     #[error(transparent)]
     Host(#[from] HostError),
@@ -80,7 +90,7 @@ impl ServeError {
     /// 2: bad input. 3: the environment.
     fn code(&self) -> u8 {
         match self {
-            Self::NoPage(_) => 2,
+            Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => 2,
             Self::NotBuilt(_) | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => 3,
         }
     }
@@ -105,8 +115,10 @@ pub fn run(arguments: &Serve) -> ExitCode {
 
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let page = find_page(arguments.page.as_deref())?;
+    let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
+    let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
     let tokens =
-        Tokens { node: random_token()?, observer: random_token()?, controller: random_token()?, host: random_token()? };
+        Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
     let relay = Relay::bind(Settings {
         listen: arguments.listen,
         page: Some(page),
@@ -115,19 +127,51 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     })
     .await?;
     let address = reachable(relay.address());
+    if let Some(config) = &watched {
+        relay.watch(ROOM, cluster_of(config));
+        announce(address, &tokens, &format!("Watching the nodes that connect to ws://{address}{PEER_PATH}."));
+        return Ok(relay.run(told_to_stop()).await?);
+    }
     let host = Host::start(HostSettings {
         name: format!("{} native nodes", arguments.nodes + arguments.spares),
         config: config(arguments.profile, arguments.nodes),
         spares: arguments.spares,
+        data: arguments.data.clone(),
         url: format!("ws://{address}{PEER_PATH}"),
         room: ROOM.into(),
         node_token: tokens.node.clone(),
         host_token: tokens.host.clone(),
     })?;
-    announce(arguments, address, &tokens);
+    let Serve { nodes, spares, profile, data, .. } = arguments;
+    announce(address, &tokens, &what_runs(*nodes, *spares, *profile, data.as_deref()));
     let served = relay.run(told_to_stop()).await;
     host.stop().await;
     Ok(served?)
+}
+
+fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
+    let file = config.relay.token_file.as_ref().ok_or(ServeError::NoToken("the node has no relay".into()))?;
+    match std::fs::read_to_string(file) {
+        Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
+        Ok(_) => Err(ServeError::NoToken(format!("{}: a token has 16 to 128 characters", file.display()))),
+        Err(error) => Err(ServeError::NoToken(format!("{}: {error}", file.display()))),
+    }
+}
+
+fn cluster_of(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
+    let mut nodes: Vec<NodeId> = cluster.members.iter().map(|member| member.id).collect();
+    nodes.sort_unstable();
+    Cluster {
+        id: cluster.id,
+        name: cluster.name.clone(),
+        protocol: cluster.protocol.name().into(),
+        nodes,
+        voters: cluster.with_role(Role::Voter),
+        clients: Vec::new(),
+        epoch_unix_us: unix_now_us(),
+        abilities: Vec::new(),
+        store: StoreKind::Disk,
+    }
 }
 
 /// Settings of the cluster.
@@ -135,17 +179,18 @@ fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
     Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
 
-fn what_runs(nodes: u32, spares: u32, profile: Profile) -> String {
+fn what_runs(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> String {
     let waiting = match spares {
         0 => String::new(),
         1 => " and 1 spare one".into(),
         _ => format!(" and {spares} spare ones"),
     };
     let name = profile.name();
-    format!(
-        "{nodes} native nodes{waiting}, profile {name}, in memory: what they store ends with this process. Stop with \
-         Ctrl-C."
-    )
+    let kept = match data {
+        Some(data) => format!("on disk in {}", data.display()),
+        None => "in memory: what they store ends with this process, unless you pass --data DIR".into(),
+    };
+    format!("{nodes} native nodes{waiting}, profile {name}, {kept}.")
 }
 
 fn find_page(named: Option<&Path>) -> Result<PathBuf, ServeError> {
@@ -167,27 +212,10 @@ fn reachable(listens: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, listens.port())
 }
 
-fn announce(arguments: &Serve, address: SocketAddr, tokens: &Tokens) {
+fn announce(address: SocketAddr, tokens: &Tokens, what_runs: &str) {
     println!("page          http://{address}/");
     println!("live cluster  http://{address}/#live={ROOM}&token={}", tokens.controller);
-    println!("{}", what_runs(arguments.nodes, arguments.spares, arguments.profile));
-}
-
-/// Ready once the user presses Ctrl-C or asks the process to end.
-async fn told_to_stop() {
-    let interrupted = tokio::signal::ctrl_c();
-    #[cfg(unix)]
-    {
-        use tokio::signal::unix::{SignalKind, signal};
-        if let Ok(mut terminated) = signal(SignalKind::terminate()) {
-            tokio::select! { _ = interrupted => {}, _ = terminated.recv() => {} }
-            return;
-        }
-    }
-    // Where no signal can be heard, the process ends the way the system ends it.
-    if interrupted.await.is_err() {
-        std::future::pending::<()>().await;
-    }
+    println!("{what_runs} Stop with Ctrl-C.");
 }
 
 #[cfg(test)]
@@ -213,8 +241,8 @@ mod tests {
 
     #[test]
     fn it_is_said_what_runs() {
-        assert!(what_runs(3, 0, Profile::Lan).starts_with("3 native nodes, profile lan, in memory:"));
-        assert!(what_runs(3, 2, Profile::Wan).starts_with("3 native nodes and 2 spare ones, profile wan,"));
+        assert!(what_runs(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
+        assert!(what_runs(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spare ones, profile wan,"));
     }
 
     #[test]

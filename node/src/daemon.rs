@@ -32,6 +32,7 @@ use crate::store::{Store as _, StoreError};
 use crate::{api, telemetry};
 
 pub use offline::Retired;
+pub use settings::ROOM;
 
 /// Spans that wait for the exporter.
 const SPAN_QUEUE: usize = 4_096;

@@ -17,12 +17,13 @@ use axum::extract::ws::WebSocketUpgrade;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use quorumscope_core::wire::{MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
+use quorumscope_core::wire::{Cluster, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 
 use crate::limits::{MAX_CONNECTIONS, STOP_WITHIN, WRITE_WITHIN};
-use crate::room::{Room, RoomSettings, Rooms};
+use crate::room::{Room, Rooms};
+use crate::tokens::RoomSettings;
 use crate::{connection, guard, page};
 
 /// Where observers and controllers connect.
@@ -50,6 +51,7 @@ pub struct Relay {
     listener: TcpListener,
     address: SocketAddr,
     router: Router,
+    rooms: Rooms,
     stop: watch::Sender<bool>,
 }
 
@@ -92,11 +94,11 @@ impl Relay {
         };
         let listener = TcpListener::bind(settings.listen).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let rooms: BTreeMap<_, _> =
-            settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room))).collect();
+        let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
+        let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stopped) = watch::channel(false);
         let server =
-            ServerState { rooms: Arc::new(rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
+            ServerState { rooms: Arc::clone(&rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router = Router::new()
             .route(LIVE_PATH, any(live))
@@ -104,7 +106,14 @@ impl Relay {
             .with_state(server)
             .merge(page::page(settings.page.as_deref()).layer(axum::middleware::map_response(crate::embedding::allow)))
             .layer(axum::middleware::from_fn_with_state(hosts, guard::guard));
-        Ok(Self { listener, address, router, stop })
+        Ok(Self { listener, address, router, rooms, stop })
+    }
+
+    /// Lets a room show a cluster whose nodes talk to each other directly. The room has no host and takes no commands.
+    pub fn watch(&self, room: &str, cluster: Cluster) {
+        if let Some(room) = self.rooms.get(room) {
+            room.watch(cluster);
+        }
     }
 
     /// Where it listens.

@@ -108,7 +108,7 @@ fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(),
     if let Some(wrong) = lost.iter().find(|other| **other == node || !members.contains(**other)) {
         return Err(DaemonError::Input(format!("{wrong} is not another member of this cluster; check the lost nodes")));
     }
-    if Majority::of(members).is_quorum(|voter| !lost.contains(&voter)) {
+    if Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter)) {
         let advice = "a majority survives without these nodes; replace them, and do not retire this one";
         return Err(DaemonError::input(advice));
     }

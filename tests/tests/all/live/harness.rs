@@ -75,6 +75,7 @@ impl Hub {
             name: "test".into(),
             config: Config::new((1..=nodes).map(NodeId).collect(), AllOn),
             spares,
+            data: None,
             url: self.peer(),
             room: ROOM.into(),
             node_token: tokens().node,

@@ -21,7 +21,7 @@ fn start(hub: &Hub, node: NodeId) -> Node {
         node,
         cluster: CLUSTER,
         config: Config::new((1..=3).map(NodeId).collect(), AllOn),
-        relay: Address { url: hub.peer(), hello },
+        relay: Some(Address { url: hub.peer(), hello }),
         seed: u64::from(node.0),
         clock: Clock::since_epoch(0),
     };

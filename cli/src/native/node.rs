@@ -1,0 +1,106 @@
+//! `quorumscope node`: one native node.
+//!
+//! One thread runs the protocol, the links and the API. The node's own threads write the log and the snapshots.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use quorumscope_core::types::NodeId;
+use quorumscope_node::config::NodeConfig;
+use quorumscope_node::{Daemon, DaemonError, Retired, StoreError, telemetry};
+
+use super::told_to_stop;
+use crate::failure::Failure;
+
+/// Run a native node, or prepare its data folder
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// The node's configuration; `quorumscope keys generate` writes one
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// Format the data folder and exit. Use it once, for a node that has never run
+    #[arg(long, group = "offline")]
+    init: bool,
+    /// Format the data folder with the state of a backup and exit. Do so on each node of a new cluster
+    #[arg(long, value_name = "BACKUP", group = "offline")]
+    restore: Option<PathBuf>,
+    /// After the loss of a majority: write all that this node holds to a backup, and never start it again
+    #[arg(long, value_name = "BACKUP", group = "offline", requires = "lost")]
+    retire: Option<PathBuf>,
+    /// With --retire: the nodes whose disks are gone for good, as n1,n2
+    #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "retire")]
+    lost: Vec<NodeId>,
+}
+
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let config = NodeConfig::load(&arguments.config).map_err(|error| Failure::input(error.to_string()))?;
+    let (node, data) = (config.node.id, config.node.data.clone());
+    let failed = |error| failure(&data, &error);
+    if arguments.init {
+        Daemon::init(&config).map_err(failed)?;
+        println!("formatted {} for {node}", data.display());
+    } else if let Some(file) = &arguments.restore {
+        let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
+        Daemon::restore(&config, &backup).map_err(failed)?;
+        println!("restored {} into {} for {node}", file.display(), data.display());
+    } else if let Some(file) = &arguments.retire {
+        retire(&config, &arguments.lost, file)?;
+    } else {
+        telemetry::init_logs();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the runtime: {error}")))?;
+        let served = runtime.block_on(serve(config));
+        runtime.shutdown_background();
+        served?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The first signal stops the node in order. A second one ends it at once, for a disk that hangs.
+async fn serve(config: NodeConfig) -> Result<(), Failure> {
+    let data = config.node.data.clone();
+    let mut stop = std::pin::pin!(told_to_stop());
+    let mut daemon = tokio::select! {
+        biased;
+        () = &mut stop => return Ok(()),
+        started = Daemon::start(config) => started.map_err(|error| failure(&data, &error))?,
+    };
+    tokio::select! {
+        () = stop => {}
+        fact = daemon.failure() => return Err(Failure::environment(format!("the node stopped: {fact}"))),
+    }
+    tokio::select! { () = daemon.stop() => {}, () = told_to_stop() => {} }
+    Ok(())
+}
+
+/// Opens the file first, so that a bad path retires nothing.
+fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failure> {
+    let mut options = std::fs::File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))?;
+    let Retired { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
+        // The file is ours, and empty.
+        drop(std::fs::remove_file(path));
+        failure(&config.node.data, &error)
+    })?;
+    file.write_all(&backup).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))?;
+    println!("retired {}; {} ends at term {}, index {}", config.node.id, path.display(), last.term.0, last.index.0);
+    if !survivors.is_empty() {
+        let names: Vec<String> = survivors.iter().map(NodeId::to_string).collect();
+        println!("Retire {} too. Restore the backup with the highest term, then index.", names.join(", "));
+    }
+    Ok(())
+}
+
+fn failure(data: &Path, error: &DaemonError) -> Failure {
+    match error {
+        DaemonError::Input(problem) => Failure::input(problem),
+        DaemonError::Store(StoreError::Formatted | StoreError::Foreign(_) | StoreError::Retired) => {
+            Failure::input(format!("{}: {error}", data.display()))
+        }
+        DaemonError::Store(_) => Failure::environment(format!("{}: {error}", data.display())),
+        _ => Failure::environment(error.to_string()),
+    }
+}
