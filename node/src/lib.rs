@@ -3,20 +3,18 @@
 //! This crate supplies the clocks, the store and the connections. It keeps the same contract as the simulator and
 //! publishes the same records.
 //!
-//! - `executor` turns effects into writes, messages and records, without I/O.
-//! - `node` is the owner's handle, and `node/life` the event loop.
-//! - `hooks` and `propose` are the interface for embedding programs.
-//! - `store` holds the state that survives a restart, currently in memory.
-//! - `link` keeps the connection to the relay.
-//! - `host` owns the nodes of a process and executes commands.
+//! - [`Daemon`] is a server: it joins a node with its `disk`, its [`peers`], its [`api`] and its [`telemetry`].
+//! - [`Node`] runs an event loop and a `writer` thread. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
+//! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
+//!   does I/O.
+//! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
+//! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
 //!
 //! **Time.** A node reads two clocks of its own: a monotonic one that counts suspend, for
 //! deadlines, and the wall clock, for log time. The global time of its records is its own
 //! estimate: its wall clock when it started, since the cluster's epoch, carried on by the
 //! monotonic clock. Nodes of one process share one estimate; those of several machines differ as
 //! much as their wall clocks do.
-//!
-//! Not implemented: a log on disk, and direct connections between nodes.
 
 mod client;
 mod clock;
@@ -24,16 +22,19 @@ pub mod config;
 mod disk;
 mod entropy;
 mod executor;
-#[allow(dead_code)]
+mod gateway;
 mod handle;
 mod hooks;
 mod host;
 pub mod keys;
 mod link;
+mod monitor;
 mod node;
 mod observed;
 pub mod peers;
 mod propose;
+mod protocols;
+mod signatures;
 mod store;
 pub mod tls;
 pub mod token;

@@ -26,7 +26,8 @@ use crate::monitor::Monitor;
 use crate::peers::Peers;
 use crate::propose::ProposeError;
 use crate::protocols::Native;
-use crate::store::{Disk, StoreError};
+use crate::disk::Disk;
+use crate::store::StoreError;
 use crate::writer::{Writer, Written};
 
 /// The loop looks at its clock and its waiting requests this often. A sleep does not count suspend, but the clock does.
