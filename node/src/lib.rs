@@ -16,6 +16,8 @@
 //! monotonic clock. Nodes of one process share one estimate; those of several machines differ as
 //! much as their wall clocks do.
 
+pub mod api;
+pub mod backup;
 mod client;
 mod clock;
 pub mod config;
@@ -36,6 +38,7 @@ mod propose;
 mod protocols;
 mod signatures;
 mod store;
+pub mod telemetry;
 pub mod tls;
 pub mod token;
 mod writer;

@@ -125,7 +125,10 @@ impl Api {
             }
             Some(TransferRefusal::UnderWay(other)) if other == to => {}
             Some(TransferRefusal::UnderWay(other)) => {
-                return Err(Problem::conflict("refused", format!("a transfer to {other} is under way; try again later")));
+                return Err(Problem::conflict(
+                    "refused",
+                    format!("a transfer to {other} is under way; try again later"),
+                ));
             }
         }
         let now = self.until(|now| now.status.leader == Some(to)).await?;
@@ -167,8 +170,8 @@ impl Api {
         let peers = self.context.peers.list();
         for member in now.members.members() {
             let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
-                _ if member == config.node.id => status::max_format(config),
-                Some(peer) => peer.max_format,
+                _ if member == config.node.id => config.offered_format(),
+                Some(peer) => peer.max_format.unwrap_or(current),
                 None => return refuse(format!("{member} is not connected; start it or remove it first")),
             };
             if offered < level {

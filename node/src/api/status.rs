@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::Api;
 use super::body::{self, Response};
 use super::problem::Problem;
-use crate::config::NodeConfig;
 use crate::observed::Observed;
 
 impl Api {
@@ -22,16 +21,12 @@ impl Api {
             let progress = status.progress.iter().find(|progress| progress.node == peer.node);
             json!({
                 "node": peer.node.to_string(),
-                "api": self.context.peers.api_of(peer.node),
+                "api": peer.api,
                 "connected": peer.connected,
-                "max_format": peer.connected.then_some(peer.max_format),
+                "max_format": peer.max_format,
                 "matched": progress.map(|progress| progress.matched),
             })
         });
-        let api_of = |node| {
-            let own = config.cluster.member(node).filter(|_| node == config.node.id);
-            own.map(|member| member.api.clone()).or_else(|| self.context.peers.api_of(node))
-        };
         let Membership { voters, learners, observers, .. } = &now.members;
         Ok(body::json(&json!({
             "node": config.node.id.to_string(),
@@ -40,13 +35,13 @@ impl Api {
             "role": status.role.name(),
             "term": status.term,
             "leader": status.leader.map(|leader| leader.to_string()),
-            "leader_api": status.leader.and_then(api_of),
+            "leader_api": status.leader.and_then(|leader| self.context.peers.api_of(leader)),
             "commit": status.commit,
             "applied": status.applied,
             "durable": status.durable,
             "snapshot_index": now.snapshot_index,
             "format": self.context.disk.usage().format,
-            "max_format": max_format(config),
+            "max_format": config.offered_format(),
             "voters": names(voters),
             "learners": names(learners),
             "observers": names(observers),
@@ -89,11 +84,6 @@ pub(crate) fn threat(now: &Observed) -> Level {
         Some(detail) if !detail.convictions().is_empty() => Level::Critical,
         Some(_) | None => Level::None,
     }
-}
-
-/// The highest disk format that this node offers.
-pub(super) fn max_format(config: &NodeConfig) -> u8 {
-    config.node.max_format.unwrap_or(u8::MAX).min(crate::disk::MAX_FORMAT)
 }
 
 pub(super) fn members(members: &Membership) -> Value {
