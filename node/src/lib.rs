@@ -21,6 +21,7 @@ pub mod backup;
 mod client;
 mod clock;
 pub mod config;
+mod daemon;
 mod disk;
 mod entropy;
 mod executor;
@@ -44,6 +45,7 @@ pub mod token;
 mod writer;
 
 pub use clock::{Clock, unix_now_us};
+pub use daemon::{Daemon, DaemonError, ROOM, Retired};
 pub use disk::{
     Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
 };

@@ -2,14 +2,18 @@
 
 mod cluster;
 mod keys;
+mod node;
 
 use std::process::ExitCode;
+
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::failure::Failure;
 
 /// These commands appear beside the others, at the top level.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    Node(node::Arguments),
     Keys(keys::Arguments),
     Cluster(cluster::Arguments),
 }
@@ -18,7 +22,20 @@ pub enum Command {
 pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     cluster::follow_supervisor();
     match command {
+        Command::Node(arguments) => node::run(arguments),
         Command::Keys(arguments) => keys::run(arguments),
         Command::Cluster(arguments) => cluster::run(arguments),
     }
+}
+
+/// Ready once the user presses Ctrl-C, or asks the process to end.
+pub async fn told_to_stop() {
+    let listen = |kind| async move {
+        match signal(kind) {
+            Ok(mut signal) => drop(signal.recv().await),
+            // Without a handler, the system ends the process.
+            Err(_) => std::future::pending().await,
+        }
+    };
+    tokio::select! { () = listen(SignalKind::interrupt()) => {}, () = listen(SignalKind::terminate()) => {} }
 }
