@@ -1,8 +1,10 @@
 //! The commands that set up, run and use native nodes.
 
+mod admin;
 mod cluster;
 mod keys;
 mod node;
+mod kv;
 
 use std::process::ExitCode;
 
@@ -16,6 +18,8 @@ pub enum Command {
     Node(node::Arguments),
     Keys(keys::Arguments),
     Cluster(cluster::Arguments),
+    Kv(kv::Arguments),
+    Admin(admin::Arguments),
 }
 
 /// Runs one of the commands.
@@ -25,6 +29,8 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         Command::Node(arguments) => node::run(arguments),
         Command::Keys(arguments) => keys::run(arguments),
         Command::Cluster(arguments) => cluster::run(arguments),
+        Command::Kv(arguments) => kv::run(arguments),
+        Command::Admin(arguments) => admin::run(arguments),
     }
 }
 
