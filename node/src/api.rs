@@ -14,6 +14,8 @@ mod kv;
 mod problem;
 mod route;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::sync::Arc;

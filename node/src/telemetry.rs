@@ -7,6 +7,8 @@ mod logs;
 mod metrics;
 mod otlp;
 
+#[cfg(test)]
+pub(crate) use logs::JsonLines;
 pub use logs::init_logs;
 pub(crate) use metrics::Meter;
 pub use otlp::export;

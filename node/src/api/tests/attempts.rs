@@ -64,7 +64,10 @@ async fn refuse_tokens(cluster: &Cluster) -> Vec<String> {
         assert!(answer.status == status && answer.text.contains(word), "{line}: {answer:?}");
         assert_eq!(answer.headers["content-type"], "application/problem+json");
     }
-    assert_eq!(send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&good)], "").await.json["value"], "secret-value");
+    assert_eq!(
+        send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&good)], "").await.json["value"],
+        "secret-value"
+    );
     vec![good, expired, foreign, forged]
 }
 
@@ -102,7 +105,8 @@ async fn refuse_requests(cluster: &Cluster) {
 #[tokio::test]
 async fn a_token_in_the_cache_still_expires() {
     let cluster = Cluster::of(1).await;
-    let ask = async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
+    let ask =
+        async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
     let token = until(async || {
         let expires_s = unix_now_us() / 1_000_000 + 1;
         let token = cluster.sign(&Capability { expires_s, ..cluster.capability(&[Operation::Get], "") });
@@ -118,7 +122,8 @@ async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused
     let key = SecretKey::from_bytes([3; 32]);
     let (subject, allow, prefixes) = ("robot".to_owned(), vec![Operation::Set], vec!["app/".to_owned()]);
     let signer = Signer { subject, key: key.public(), allow, prefixes };
-    let with_signer = |config: &mut crate::config::NodeConfig| config.federation.security.signers = vec![signer.clone()];
+    let with_signer =
+        |config: &mut crate::config::NodeConfig| config.federation.security.signers = vec![signer.clone()];
     let cluster = Cluster::start(1, ProtocolKind::Raft, with_signer).await;
     cluster.leader().await;
     let (url, id) = (cluster.url(0), cluster.configs[0].cluster.id);
@@ -129,12 +134,14 @@ async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused
     };
     assert_eq!(open(1).await.status, 401);
     let name = |answer: Answer| answer.json["session"].as_str().unwrap().to_owned();
-    let (session, other) = (name(open(unix_now_us() / 1_000_000).await), name(cluster.ask(0, "POST /sessions", "").await));
+    let (session, other) =
+        (name(open(unix_now_us() / 1_000_000).await), name(cluster.ask(0, "POST /sessions", "").await));
     let headers = |id: u64, body: &str| {
         let signature = signed(format!("quorumscope proposal 1\n{id:016x}\n{session}\n2\n0\n{body}"));
         vec![signature, ("session", session.clone()), ("request-number", "2".into()), ("acknowledged", "0".into())]
     };
-    let propose = async |headers: &[(&str, String)], body: &'static str| send(url, "POST /raft/propose", headers, body).await;
+    let propose =
+        async |headers: &[(&str, String)], body: &'static str| send(url, "POST /raft/propose", headers, body).await;
     let (body, outside) = (r#"{"set":{"key":"app/x","value":"1"}}"#, r#"{"set":{"key":"web/x","value":"1"}}"#);
 
     assert_eq!(propose(&headers(id, body), body).await.status, 200);

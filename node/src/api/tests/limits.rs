@@ -88,7 +88,8 @@ async fn unfinished_uploads_hold_back_large_bodies_and_not_small_ones() {
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
     let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * PATIENCE, ..Limits::default() }).await;
     let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
-    let head = format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
+    let head =
+        format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = open(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
     let refused = until(async || Some(read().await).filter(|answer| answer.status == 429)).await;

@@ -22,8 +22,8 @@ use crate::config::{ClientConfig, NodeConfig, ProtocolKind};
 use crate::daemon::Daemon;
 use crate::disk::Disk;
 use crate::handle::Handle;
-use crate::peers::Peers;
 use crate::keys::{self, Plan, SecretKey};
+use crate::peers::Peers;
 use crate::token::{Capability, Operation};
 
 /// Only a broken node makes a test wait this long.

@@ -133,7 +133,8 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
         until(async || Some(cluster.ask(0, "GET /health", "").await).filter(is_so)).await
     };
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
-    let redirect = until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+    let redirect =
+        until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
     assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
     assert_eq!(redirect.json["leader"], "n1");
     health(&cluster, "connectivity", "healthy").await;
@@ -150,7 +151,10 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     cluster.stop(2).await;
     assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
     assert!(client.post("/raft/format", &upgrade).await.unwrap_err().to_string().contains("n3 is not connected"));
-    assert_eq!(client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"], json!(["n1", "n2"]));
+    assert_eq!(
+        client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
+        json!(["n1", "n2"])
+    );
     client.post("/raft/format", &upgrade).await.unwrap();
     until(async || (cluster.ask(1, "GET /raft/status", "").await.json["format"] == 2).then_some(())).await;
 
@@ -168,8 +172,13 @@ async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
     assert_eq!(cluster.ask(1, "PUT /kv/x", "1").await.status, 200);
     assert_eq!(cluster.ask(2, "GET /kv/x", "").await.json["value"], "1");
     let status = send(cluster.url(3), "GET /bft/status", &[], "").await.json;
-    assert_eq!([&status["threat_level"], &status["tolerates"], &status["convictions"]], [&json!("none"), &json!(1), &json!([])]);
-    for (line, body) in [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
+    assert_eq!(
+        [&status["threat_level"], &status["tolerates"], &status["convictions"]],
+        [&json!("none"), &json!(1), &json!([])]
+    );
+    for (line, body) in
+        [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)]
+    {
         let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
         assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
     }

@@ -35,7 +35,7 @@ async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
 async fn prometheus_and_a_collector_get_the_same_metrics_and_the_collector_gets_spans() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let (items, mut received) = mpsc::channel(1_024);
+    let (items, mut received) = mpsc::channel::<(String, Value)>(1_024);
     let check = async {
         let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
             (config.telemetry.otlp_endpoint, config.telemetry.sample_one_in) = (Some(endpoint.clone()), Some(1));
@@ -54,7 +54,8 @@ async fn prometheus_and_a_collector_get_the_same_metrics_and_the_collector_gets_
 
         let mut missing: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         let (mut root, mut spans) = (None, Vec::new());
-        let is_child = |root: &Value, span: &Value| span["parentSpanId"] == root["spanId"] && span["traceId"] == root["traceId"];
+        let is_child =
+            |root: &Value, span: &Value| span["parentSpanId"] == root["spanId"] && span["traceId"] == root["traceId"];
         while !missing.is_empty() || root.is_none() {
             let (path, item) = received.recv().await.unwrap();
             if path == "/v1/metrics" {
