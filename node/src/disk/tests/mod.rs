@@ -1,6 +1,11 @@
 //! Tests of the durable store, and the writes that they share.
 
+mod damage;
+mod power_cut;
 mod real;
+mod repair;
+mod simulated;
+mod world;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -19,6 +24,11 @@ use super::{DiskSettings, Durable, Identity};
 
 const CLUSTER: u64 = 7;
 
+/// The number of runs of a test. `QUORUMSCOPE_STORE_EFFORT` multiplies it.
+fn count(usual: u64) -> u64 {
+    usual * std::env::var("QUORUMSCOPE_STORE_EFFORT").map_or(1, |effort| effort.parse().expect("a whole number"))
+}
+
 /// Segments of four blocks, so that a short run fills and recycles many.
 fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
     let identity = Identity { cluster: CLUSTER, node: NodeId(1), key: [1; 32], protocol: "raft".into() };
@@ -26,7 +36,7 @@ fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
 }
 
 fn formatted<H: Hard>(node: u32) -> DiskImage<H> {
-    DiskImage::formatted(CLUSTER, NodeId(node as _), Membership::of([1, 2, 3].map(NodeId).to_vec()))
+    DiskImage::formatted(CLUSTER, NodeId(node), Membership::of([1, 2, 3].map(NodeId).to_vec()))
 }
 
 /// The image without its incarnation.

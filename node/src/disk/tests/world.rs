@@ -1,0 +1,255 @@
+//! Runs the store on a simulated folder, and knows at each moment what a restart may find.
+//!
+//! The test calls the keeper's rounds itself, so a seed decides the whole run.
+
+use std::sync::Arc;
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::storage::{DiskImage, Write};
+
+use super::simulated::{Fate, Machine, Simulated};
+use super::{Drawn, append, content, draw_batch, settings};
+use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
+
+/// What a restart may find.
+#[derive(Clone)]
+pub(super) struct Allowed<H> {
+    /// The acknowledged content, and the content after the operation under way.
+    pub(super) images: Vec<DiskImage<H>>,
+    /// The errors that are right at this moment.
+    errors: Vec<fn(&StoreError) -> bool>,
+    /// The incarnation of the last start that returned.
+    incarnation: u32,
+    /// The last acknowledged format.
+    format: u8,
+    retired: bool,
+}
+
+impl<H> Allowed<H> {
+    pub(super) fn permits(&self, error: &StoreError) -> bool {
+        self.errors.iter().any(|is_right| is_right(error))
+    }
+}
+
+pub(super) struct World<H> {
+    pub(super) folder: Simulated,
+    pub(super) store: DiskStore<H>,
+    pub(super) allowed: Allowed<H>,
+    pub(super) rng: Rng,
+    /// The machine after each recorded operation, and what a restart may find there.
+    history: Vec<(Machine, Allowed<H>)>,
+}
+
+impl<H: Drawn> World<H> {
+    /// An empty folder.
+    pub(super) fn new(seed: u64) -> Self {
+        let errors: Vec<fn(&StoreError) -> bool> = vec![|error| *error == StoreError::NotFormatted];
+        Self::on(
+            Machine::new(),
+            Allowed { images: Vec::new(), errors, incarnation: 0, format: 1, retired: false },
+            seed,
+        )
+    }
+
+    /// A new process on a machine.
+    pub(super) fn on(machine: Machine, allowed: Allowed<H>, seed: u64) -> Self {
+        let folder = Simulated::new(machine, seed);
+        Self { store: store(&folder, 2), folder, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
+    }
+
+    pub(super) fn recorded(self) -> Self {
+        self.folder.get().trace = Some(Vec::new());
+        self
+    }
+
+    pub(super) fn machine(&self) -> Machine {
+        self.folder.get().machine.clone()
+    }
+
+    pub(super) fn image(&self) -> &DiskImage<H> {
+        &self.allowed.images[0]
+    }
+
+    /// Attaches what is allowed now to the operations since the last call.
+    fn mark(&mut self) {
+        let operations = self.folder.get().trace.as_mut().map(std::mem::take).unwrap_or_default();
+        self.history.extend(operations.into_iter().map(|machine| (machine, self.allowed.clone())));
+    }
+
+    /// An operation has returned, and `change` says what it has promised.
+    fn reported(&mut self, change: impl FnOnce(&mut Allowed<H>)) {
+        self.mark();
+        change(&mut self.allowed);
+        let running = self.folder.get();
+        self.history.extend(running.trace.is_some().then(|| (running.machine.clone(), self.allowed.clone())));
+    }
+
+    /// Runs an operation that takes the store to `image`, whole or not at all.
+    fn change(
+        &mut self,
+        image: DiskImage<H>,
+        operation: impl FnOnce(&mut Self) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        self.mark();
+        self.allowed.images.push(image.clone());
+        operation(self)?;
+        self.reported(|allowed| (allowed.images, allowed.errors) = (vec![image], Vec::new()));
+        Ok(())
+    }
+
+    /// Formats in format 1.
+    pub(super) fn init(&mut self, image: &DiskImage<H>) -> Result<(), StoreError> {
+        self.change(image.clone(), |world| store(&world.folder, 1).format(image, world.rng.bits()))
+    }
+
+    /// Starts the store and checks what it finds.
+    pub(super) fn open(&mut self) -> Result<(), StoreError> {
+        self.store = store(&self.folder, 2);
+        let image = self.store.start(|_| Ok(()))?;
+        let (Allowed { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
+        assert!(
+            images.contains(&found),
+            "found {}, not {:?}",
+            brief(&found),
+            images.iter().map(brief).collect::<Vec<_>>()
+        );
+        assert!(image.incarnation.0 > *incarnation, "each start has a higher incarnation");
+        assert!(!retired, "a retired store never starts");
+        let level = self.store.disk().usage().format;
+        assert!(level >= *format, "the format only rises");
+        self.reported(|allowed| {
+            (allowed.images, allowed.errors) = (vec![found], Vec::new());
+            (allowed.incarnation, allowed.format) = (image.incarnation.0, level);
+        });
+        Ok(())
+    }
+
+    pub(super) fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
+        let mut image = self.image().clone();
+        batch.iter().for_each(|write| image.apply(write).unwrap());
+        self.change(image, |world| world.store.write(batch))
+    }
+
+    /// One round of the keeper.
+    pub(super) fn tend(&mut self) -> Result<(), StoreError> {
+        self.store.opened()?.log.files.tend()
+    }
+
+    pub(super) fn raise(&mut self) -> Result<(), StoreError> {
+        self.store.set_format(2)?;
+        self.reported(|allowed| allowed.format = 2);
+        Ok(())
+    }
+
+    pub(super) fn retire(&mut self) {
+        self.mark();
+        self.allowed.errors.push(|error| *error == StoreError::Retired);
+        assert_eq!(&content(&store(&self.folder, 2).mark_retired().unwrap()), self.image());
+        self.reported(|allowed| allowed.retired = true);
+    }
+
+    /// One drawn operation of a running node.
+    pub(super) fn step(&mut self) -> Result<(), StoreError> {
+        match self.rng.below(20) {
+            0..4 => self.tend(),
+            4 => self.store.idle(),
+            5 if self.rng.below(3) == 0 => self.raise(),
+            _ => {
+                let batch = draw_batch(&mut self.image().clone(), &mut self.rng);
+                for snapshot in batch.iter().filter_map(|write| write.snapshot.as_ref()) {
+                    for _ in 0..self.rng.below(3) {
+                        self.store.disk().stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &snapshot.data)?;
+                    }
+                }
+                self.write(&batch)
+            }
+        }
+    }
+
+    /// Ends the process. The next one finds the machine as `crash` leaves it.
+    pub(super) fn crash(&mut self, crash: impl FnOnce(Machine, &mut Rng) -> Machine) {
+        self.mark();
+        let (machine, trace) = (self.machine(), self.folder.get().trace.take());
+        self.folder = Simulated::new(crash(machine, &mut self.rng), self.rng.bits());
+        self.folder.get().trace = trace;
+    }
+
+    /// Starts on a healthy machine, or fails with an error that is right at this moment. Returns whether it started.
+    pub(super) fn restart(&mut self) -> bool {
+        let Err(error) = self.open() else { return true };
+        assert!(self.allowed.permits(&error), "a crash prevents the start: {error}");
+        if error == StoreError::Retired {
+            assert_eq!(&content(&store(&self.folder, 2).mark_retired().unwrap()), self.image());
+        } else if error == StoreError::NotFormatted {
+            self.init(&super::formatted(1)).unwrap();
+            return self.restart();
+        }
+        false
+    }
+
+    /// Ends the run after each recorded operation, in each way, and checks the restart. With `again`, it also ends each
+    /// restart after a kill in this manner. Returns the number of checked restarts.
+    pub(super) fn cut_everywhere(mut self, again: bool) -> usize {
+        self.mark();
+        let mut checked = 0;
+        for (machine, allowed) in std::mem::take(&mut self.history) {
+            for (way, machine) in endings(machine, &mut self.rng).into_iter().enumerate() {
+                let mut world = Self::on(machine, allowed.clone(), self.rng.bits());
+                if again && way == 0 {
+                    world = world.recorded();
+                }
+                if world.restart() {
+                    // What the start has found must survive, and the log must go on.
+                    let write = append(world.image(), vec![1]);
+                    if world.rng.below(2) == 0 {
+                        world.write(&[write]).unwrap();
+                    }
+                    let (machine, allowed) = (world.machine().cut(|| Fate::Lost), world.allowed.clone());
+                    assert!(Self::on(machine, allowed, 0).restart());
+                }
+                checked += 1 + world.cut_everywhere(false);
+            }
+        }
+        checked
+    }
+}
+
+impl World<HardState> {
+    /// Repairs a damaged store, which then holds `repaired`.
+    pub(super) fn repair(&mut self, peer: DiskImage<HardState>, repaired: DiskImage<HardState>) {
+        self.allowed.images.clear();
+        self.allowed.errors.push(|error| matches!(error, StoreError::Damaged(_)));
+        self.change(repaired, |world| store(&world.folder, 2).take_over(peer)).unwrap();
+    }
+}
+
+pub(super) fn store<H: Drawn>(folder: &Simulated, max_format: u8) -> DiskStore<H> {
+    let settings = DiskSettings { max_format, ..settings("") };
+    DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None }
+}
+
+/// A kill, then power cuts: each subset of up to four unsynced changes, and two drawn cuts with torn blocks.
+fn endings(machine: Machine, rng: &mut Rng) -> Vec<Machine> {
+    let mut unsynced = 0;
+    machine.clone().cut(|| {
+        unsynced += 1;
+        Fate::Kept
+    });
+    let mut endings = vec![machine.clone()];
+    for number in 0..1 << unsynced.min(4) {
+        let mut subset = if unsynced > 4 && number > 0 { rng.bits() } else { number };
+        endings.push(machine.clone().cut(|| {
+            subset = subset.rotate_right(1);
+            if subset >> 63 == 1 { Fate::Kept } else { Fate::Lost }
+        }));
+    }
+    endings.extend((0..unsynced.min(2)).map(|_| machine.clone().cut(|| Fate::draw(rng))));
+    endings
+}
+
+fn brief<H: Drawn>(image: &DiskImage<H>) -> String {
+    let log: Vec<_> = image.log.iter().map(|entry| (entry.index.0, entry.term.0)).collect();
+    let snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.index.0);
+    format!("{:?}, snapshot {snapshot:?}, base {}, log {log:?}", image.hard, image.base.index.0)
+}
