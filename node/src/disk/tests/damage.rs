@@ -11,9 +11,6 @@ use super::{Drawn, Parts, append, compact, content, count, formatted, last, noth
 use crate::disk::folder::{BLOCK, Folder};
 use crate::{Refusal, Store, StoreError};
 
-/// Each frame that the damage tests write takes one block.
-const FIRST_SEGMENT: &str = "log-0000000001";
-
 /// How often each result was seen.
 #[derive(Debug, Default)]
 struct Seen {
@@ -97,7 +94,22 @@ fn damage_never_loses_a_partial_write_silently() {
     assert!(damage_everywhere::<Parts>().unusable > 0);
 }
 
-/// A vote for n2 in term 4, and three entries. The frame of the second entry is damaged.
+#[test]
+fn damage_to_one_slot_takes_back_neither_a_raised_format_nor_a_retirement() {
+    for bit in [200, 8 * BLOCK as u64 + 200] {
+        let mut world = World::<HardState>::new(0);
+        world.init(&formatted(1)).unwrap();
+        world.open().unwrap();
+        world.raise().unwrap();
+        world.crash(|machine, _| machine.flip("slots", bit));
+        world.open().unwrap();
+        world.retire();
+        world.crash(|machine, _| machine.flip("slots", bit));
+        assert_eq!(world.open(), Err(StoreError::Retired));
+    }
+}
+
+/// A vote for n2 in term 4, and three entries. Each frame takes one block, and that of the second entry is damaged.
 fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
     let mut world = World::new(0);
     world.init(&formatted(1)).unwrap();
@@ -107,7 +119,7 @@ fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
         world.write(&[Write { hard, ..append(world.image(), vec![n]) }]).unwrap();
     }
     then(&mut world);
-    world.crash(|machine, _| machine.flip(FIRST_SEGMENT, 8 * (3 * BLOCK as u64 + 20)));
+    world.crash(|machine, _| machine.flip("log-0000000001", 8 * (3 * BLOCK as u64 + 20)));
     world
 }
 

@@ -83,6 +83,16 @@ fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
     println!("{checked} restarts");
 }
 
+/// A slot that only the page cache holds must not be the last good one while the other is written.
+#[test]
+fn two_crashes_cannot_take_both_slots() {
+    let mut world = started::<HardState>(0);
+    write(&mut world, vec![1]);
+    world = world.recorded();
+    world.store.idle().unwrap();
+    world.cut_everywhere(true);
+}
+
 /// Four lives of a node. Each ends in a kill or a failed sync, and then perhaps in a power cut.
 fn drawn_run<H: Drawn>(seed: u64) {
     let mut world = if seed % 16 < 2 { World::<H>::new(seed) } else { started(seed) };
@@ -133,7 +143,7 @@ fn a_frame_inside_a_value_is_not_a_frame() {
     let copies = (0..100).flat_map(|_| frame.iter().copied().take(BLOCK - 1)).collect();
 
     let mut world = started::<HardState>(2);
-    world.folder.get().killed_after = 100;
+    world.folder.get().killed_after = 90;
     world.write(&[append(world.image(), copies)]).unwrap_err();
     world.crash(|machine, _| machine);
     assert!(world.restart());

@@ -229,7 +229,7 @@ pub(super) fn store<H: Drawn>(folder: &Simulated, max_format: u8) -> DiskStore<H
     DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None }
 }
 
-/// A kill, then power cuts: each subset of up to four unsynced changes, and two drawn cuts with torn blocks.
+/// A kill, then power cuts: each subset of up to four unsynced changes, garbage in each block, and a drawn mix.
 fn endings(machine: Machine, rng: &mut Rng) -> Vec<Machine> {
     let mut unsynced = 0;
     machine.clone().cut(|| {
@@ -244,7 +244,9 @@ fn endings(machine: Machine, rng: &mut Rng) -> Vec<Machine> {
             if subset >> 63 == 1 { Fate::Kept } else { Fate::Lost }
         }));
     }
-    endings.extend((0..unsynced.min(2)).map(|_| machine.clone().cut(|| Fate::draw(rng))));
+    if unsynced > 0 {
+        endings.extend([machine.clone().cut(|| Fate::Torn(0)), machine.cut(|| Fate::draw(rng))]);
+    }
     endings
 }
 
