@@ -296,6 +296,11 @@ impl NodeConfig {
         self.secret.bytes()
     }
 
+    /// The highest disk format that both this release and `node.max_format` allow.
+    pub(crate) fn offered_format(&self) -> u8 {
+        self.node.max_format.unwrap_or(u8::MAX).min(crate::disk::NEWEST_FORMAT)
+    }
+
     pub(crate) fn key(&self) -> &SecretKey {
         &self.secret
     }

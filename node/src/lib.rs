@@ -18,6 +18,8 @@
 //!
 //! Not implemented: a log on disk, and direct connections between nodes.
 
+pub mod api;
+pub mod backup;
 mod client;
 mod clock;
 pub mod config;
@@ -35,6 +37,7 @@ mod observed;
 pub mod peers;
 mod propose;
 mod store;
+pub mod telemetry;
 pub mod tls;
 pub mod token;
 mod writer;

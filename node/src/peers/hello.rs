@@ -92,7 +92,7 @@ impl Hello {
             versions: (wire::VERSION - 1, wire::VERSION),
             incarnation,
             process: crate::random_seed()?,
-            max_format: config.node.max_format,
+            max_format: Some(config.offered_format()),
             api: own.map(|own| own.api.clone()),
             zone: own.and_then(|own| own.zone.clone()),
         })

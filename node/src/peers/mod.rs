@@ -63,7 +63,7 @@ pub struct PeerInfo {
     pub api: Option<String>,
     /// Its zone, from the same source.
     pub zone: Option<String>,
-    /// `max_format` of its configuration, from its last hello.
+    /// The highest disk format that it offers, from its last hello.
     pub max_format: Option<u8>,
     /// The newest wire version that both ends speak, from its last hello.
     pub wire_version: Option<u8>,
