@@ -73,13 +73,12 @@ async fn a_slow_reader_is_dropped_and_its_memory_returns() {
     let limits = Limits { stall: Duration::from_millis(300), idle: 2 * PATIENCE, ..Limits::default() };
     let address = cluster.limited(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
-    // The answers outgrow the kernel's buffers.
-    let mut slow = open(address, &get.repeat(32)).await;
+    let mut slow = open(address, &get).await;
     slow.read_u8().await.unwrap();
-    // A write fails once the node has closed its end.
-    until(async || slow.write_all(b"\n").await.err()).await;
-    let answer = send(&format!("http://{address}"), "GET /kv/large", &[bearer(&cluster.admin)], "").await;
-    assert_eq!(answer.status, 200);
+    // The budget holds one such answer.
+    let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
+    until(async || (send(&url, "GET /kv/large", &token, "").await.status == 200).then_some(())).await;
+    assert!(rest_of(&mut slow).await.len() < MAX_VALUE_BYTES);
 }
 
 #[tokio::test]

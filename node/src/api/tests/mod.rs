@@ -14,7 +14,7 @@ use hyper::{HeaderMap, Request};
 use quorumscope_core::types::Incarnation;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
 use super::{Context, Limits, serve_within};
@@ -116,7 +116,11 @@ impl Cluster {
 
     /// Serves a single node on a second port, under these limits.
     async fn limited(&self, limits: Limits) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpSocket::new_v4().unwrap();
+        // The kernel must not absorb a large answer.
+        socket.set_send_buffer_size(64 << 10).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(128).unwrap();
         let address = listener.local_addr().unwrap();
         let mut config = self.configs[0].clone();
         config.node.listen_peer.set_port(0);
@@ -146,7 +150,8 @@ async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], bo
     let (method, target) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(target);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
-    let (head, body) = on.send(request, body.into(), 8 << 20).await.unwrap().into_parts();
+    let answer = tokio::time::timeout(PATIENCE, on.send(request, body.into(), 8 << 20)).await.expect(line);
+    let (head, body) = answer.unwrap().into_parts();
     let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
     Answer { status: head.status.as_u16(), headers: head.headers, text, json }
 }

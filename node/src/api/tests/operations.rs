@@ -104,7 +104,7 @@ async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<
 }
 
 #[tokio::test]
-async fn the_commit_stream_filters_by_prefix_resumes_and_reports_compaction() {
+async fn the_commit_stream_filters_by_prefix_and_resumes() {
     let cluster = Cluster::of(1).await;
     let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
     let first = client.set("app/a", "1\n", None).await.unwrap();
@@ -115,7 +115,15 @@ async fn the_commit_stream_filters_by_prefix_resumes_and_reports_compaction() {
     assert_eq!(seen[0], (first.index, set));
     assert_eq!((seen[1].0, &seen[1].1["delete"]["key"]), (last.unwrap().index, &json!("app/a")));
     assert_eq!(events(&cluster, &cluster.admin, first.index, 1).await[0].1["set"]["key"], "web/a");
+}
 
+#[tokio::test]
+async fn a_reader_behind_the_start_of_the_log_gets_410() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(4)).await;
+    let mut client = cluster.client();
+    for _ in 0..12 {
+        client.set("x", "1", None).await.unwrap();
+    }
     assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
     assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
 }
