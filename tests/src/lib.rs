@@ -1,1 +1,37 @@
-//! What only several crates together can show stands in `tests/all`: one binary, so that it links once.
+//! A harness for black-box tests of native nodes.
+//!
+//! It starts real `quorumscope` processes and talks to them by command line and REST. The tests in `tests/all/native`,
+//! the example `chaos` and the program `bench-node` use it. A failed expectation panics. All cross-crate tests are in
+//! `tests/all`: one binary, so that it links once.
+
+#[cfg(feature = "lab")]
+pub mod chaos;
+pub mod cluster;
+pub mod http;
+pub mod process;
+
+use std::time::{Duration, Instant};
+
+/// How long the harness waits for something that must happen. It is generous, because tests share a loaded machine.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Polls until `attempt` returns a value.
+///
+/// # Panics
+/// After [`PATIENCE`].
+#[track_caller]
+pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let start = Instant::now();
+    loop {
+        if let Some(value) = attempt() {
+            return value;
+        }
+        assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// The nearest-rank percentile of sorted samples. `None` without samples.
+pub fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
+    sorted.get((sorted.len() * percent).div_ceil(100).saturating_sub(1)).copied()
+}

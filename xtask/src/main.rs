@@ -15,6 +15,7 @@ mod host;
 mod house;
 mod licences;
 mod load;
+mod native;
 mod package;
 mod page;
 mod peers;
@@ -85,6 +86,18 @@ enum Task {
         #[arg(long, default_value_t = 5)]
         rounds: usize,
     },
+    /// Measure native nodes beside etcd 3.4 and 3.5 on this disk; `-- --help` lists the options
+    BenchNode {
+        /// Arguments of the benchmark's program
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Run native nodes under faults and check what clients saw: [--minutes 20] [--seed N] [--protocol P]
+    Chaos {
+        /// Arguments of the chaos program
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Build the page and serve it with live native nodes
     Run {
         /// Arguments of `quorumscope serve`
@@ -147,6 +160,8 @@ fn start(task: Task) -> Result<ExitCode> {
             peers::wasm(rounds)?;
             Ok(ExitCode::SUCCESS)
         }
+        Task::BenchNode { arguments } => native::bench(&arguments).map(|()| ExitCode::SUCCESS),
+        Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
         Task::Run { serve } => page::serve(&serve),
         Task::Test { steps } => gate::run(&steps),
     }

@@ -7,6 +7,7 @@ mod found;
 mod fuzz;
 mod heavy;
 mod live;
+mod native;
 mod parity;
 mod readme;
 mod snapshot;

@@ -10,6 +10,8 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 use std::time::Duration;
 
+use crate::native::binary;
+
 /// A process that has said nothing for so long will not say anything.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -125,11 +127,4 @@ pub fn built_page() -> PathBuf {
     let index = folder.join("index.html");
     assert!(index.is_file(), "there is no page in {}: build it with `cargo xtask page`", folder.display());
     folder
-}
-
-fn binary() -> PathBuf {
-    let beside = || target().join("debug/quorumscope").with_extension(std::env::consts::EXE_EXTENSION);
-    let binary = std::env::var_os("QUORUMSCOPE_BIN").map_or_else(beside, PathBuf::from);
-    assert!(binary.is_file(), "there is no {}: build it with `cargo build -p quorumscope`", binary.display());
-    binary
 }

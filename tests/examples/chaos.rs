@@ -1,0 +1,45 @@
+//! Runs native nodes under a drawn schedule of faults: `cargo xtask chaos`.
+//!
+//! `quorumscope_tests::chaos` describes the run. A failure keeps the logs and data folders.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime};
+
+use clap::Parser;
+use quorumscope_tests::chaos::{self, Settings};
+use quorumscope_tests::cluster::PROTOCOLS;
+
+/// Runs native nodes under faults and checks what clients saw. Prints a Markdown table.
+#[derive(Parser)]
+struct Options {
+    /// The `quorumscope` program
+    #[arg(long, default_value = "target/release/quorumscope")]
+    binary: PathBuf,
+    /// The length of the run; every kind of fault strikes at least once
+    #[arg(long, default_value_t = 20)]
+    minutes: u16,
+    /// Fixes the schedule of faults; without it, the clock gives one
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The cluster's protocol
+    #[arg(long, default_value = "raft", value_parser = PROTOCOLS)]
+    protocol: String,
+    /// Record stale reads as linearizable, to show that the checker fails the run
+    #[arg(long)]
+    stale_reads: bool,
+}
+
+fn main() -> ExitCode {
+    let Options { binary, minutes, seed, protocol, stale_reads } = Options::parse();
+    if !binary.is_file() {
+        eprintln!("error: there is no {}: name the program with --binary", binary.display());
+        return ExitCode::FAILURE;
+    }
+    let seed = seed.unwrap_or_else(|| SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+    let flag = if stale_reads { " --stale-reads" } else { "" };
+    println!("cargo xtask chaos --protocol {protocol} --minutes {minutes} --seed {seed}{flag}\n");
+    let (length, hold) = (Duration::from_secs(u64::from(minutes) * 60), Duration::from_millis(1500));
+    println!("{}", chaos::run(&Settings { binary: &binary, protocol: &protocol, seed, length, hold, stale_reads }));
+    ExitCode::SUCCESS
+}

@@ -1,0 +1,260 @@
+//! The load client for all systems.
+//!
+//! One thread runs all clients, because it shares the cores with the servers. Each client waits for its answer before
+//! it sends again (a closed loop). A request is a prepared buffer in which only the key changes. An HTTP/1.1 client has
+//! its own connection. The gRPC clients share one connection, as the callers of etcd's own client do.
+
+use std::cell::{Cell, RefCell};
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use quorumscope_tests::PATIENCE;
+use quorumscope_tests::http::{message, parse};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+use tokio::task::LocalSet;
+
+/// The size of each value.
+pub const VALUE_BYTES: usize = 256;
+/// The first key. Its nine bytes need no padding in base64.
+const KEY: &str = "key000000";
+/// A prime above the number of keys. Its multiples visit every key once, in a scattered order.
+const STRIDE: u64 = 2_654_435_761;
+/// A client waits this long after a failure.
+const BACK_OFF: Duration = Duration::from_millis(20);
+/// A client gives up after so many failures in a row.
+const FAILURES_MAX: u32 = 100;
+/// The HTTP/2 receive window. It never limits the server.
+const WINDOW_BYTES: u32 = 16 << 20;
+
+/// What the clients ask for. A read is linearizable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Operation {
+    Write,
+    Read,
+}
+
+/// How the clients talk.
+pub enum Wire {
+    /// Our REST API, with this token.
+    Rest(String),
+    /// etcd's JSON gateway.
+    Gateway,
+    /// etcd's gRPC API.
+    Grpc,
+}
+
+/// Where the clients send.
+pub struct Target {
+    pub port: u16,
+    pub wire: Wire,
+}
+
+/// When a run ends.
+#[derive(Clone, Copy)]
+pub enum Limit {
+    Time(Duration),
+    Successes(u64),
+}
+
+/// What a run saw.
+#[derive(Default)]
+pub struct Outcome {
+    /// The latency of each success, sorted.
+    pub latencies_us: Vec<u32>,
+    pub failed: u64,
+    pub seconds: f64,
+}
+
+/// Connected clients.
+pub struct Load {
+    clients: Vec<Client>,
+    keys: u64,
+    /// The requests so far. It selects the next key.
+    issued: u64,
+    runtime: Runtime,
+}
+
+struct Client {
+    link: Link,
+    request: Vec<u8>,
+    key_at: usize,
+    key_in_base64: bool,
+    /// A successful answer has at least this size. A read must bring its value.
+    answer_bytes: usize,
+}
+
+enum Link {
+    Http { stream: TcpStream, received: Vec<u8>, body: Vec<u8> },
+    Grpc { sender: h2::client::SendRequest<Bytes>, uri: http::Uri },
+}
+
+impl Load {
+    pub fn connect(target: &Target, operation: Operation, count: usize, keys: u64) -> Self {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
+        let request = request(target, operation);
+        let key_in_base64 = matches!(target.wire, Wire::Gateway);
+        let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
+        let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("it holds the key");
+        let answer_bytes = if operation == Operation::Read { VALUE_BYTES } else { 1 };
+        let client = |link| Client { link, request: request.clone(), key_at, key_in_base64, answer_bytes };
+        let clients = runtime.block_on(links(target, operation, count)).into_iter().map(client).collect();
+        Self { clients, keys, issued: 0, runtime }
+    }
+
+    /// Runs all clients up to the limit and waits for the last answers.
+    pub fn run(&mut self, limit: Limit) -> Outcome {
+        let (start, first, keys) = (Instant::now(), self.issued, self.keys);
+        let (issued, outcome) = (Rc::new(Cell::new(first)), Rc::new(RefCell::new(Outcome::default())));
+        let tasks = LocalSet::new();
+        let spawn = |mut client: Client| {
+            let (issued, outcome) = (Rc::clone(&issued), Rc::clone(&outcome));
+            tasks.spawn_local(async move {
+                while match limit {
+                    Limit::Time(length) => start.elapsed() < length,
+                    Limit::Successes(count) => issued.get() - first < count,
+                } {
+                    client.set_key(issued.replace(issued.get() + 1) % keys * STRIDE % keys);
+                    if !client.insist(&outcome).await {
+                        break;
+                    }
+                }
+                client
+            })
+        };
+        let running: Vec<_> = self.clients.drain(..).map(spawn).collect();
+        let patience = match limit {
+            Limit::Time(length) => length + PATIENCE,
+            Limit::Successes(count) => Duration::from_millis(count) + PATIENCE,
+        };
+        tasks.block_on(&self.runtime, async {
+            for task in running {
+                let ended = tokio::time::timeout_at((start + patience).into(), task).await;
+                self.clients.push(ended.expect("the server answers").expect("the client does not panic"));
+            }
+        });
+        self.issued = issued.get();
+        let mut outcome = Outcome { seconds: start.elapsed().as_secs_f64(), ..outcome.take() };
+        outcome.latencies_us.sort_unstable();
+        outcome
+    }
+}
+
+impl Client {
+    fn set_key(&mut self, mut number: u64) {
+        let mut key = [0; KEY.len()];
+        key.copy_from_slice(KEY.as_bytes());
+        for digit in key[3..].iter_mut().rev() {
+            *digit = b'0' + (number % 10) as u8;
+            number /= 10;
+        }
+        let place = &mut self.request[self.key_at..];
+        if self.key_in_base64 {
+            BASE64_STANDARD.encode_slice(key, place).expect("the request has room");
+        } else {
+            place[..key.len()].copy_from_slice(&key);
+        }
+    }
+
+    /// Repeats the request until it succeeds. The latency includes the failed attempts.
+    async fn insist(&mut self, outcome: &RefCell<Outcome>) -> bool {
+        let start = Instant::now();
+        for _ in 0..FAILURES_MAX {
+            if self.ask().await >= Some(self.answer_bytes) {
+                outcome.borrow_mut().latencies_us.push(start.elapsed().as_micros() as u32);
+                return true;
+            }
+            outcome.borrow_mut().failed += 1;
+            tokio::time::sleep(BACK_OFF).await;
+        }
+        false
+    }
+
+    /// The size of a successful answer.
+    async fn ask(&mut self) -> Option<usize> {
+        match &mut self.link {
+            Link::Http { stream, received, body } => {
+                stream.write_all(&self.request).await.ok()?;
+                received.clear();
+                loop {
+                    stream.read_buf(received).await.ok().filter(|count| *count > 0)?;
+                    if let Some(status) = parse(received, body) {
+                        return (status == 200).then_some(body.len());
+                    }
+                }
+            }
+            Link::Grpc { sender, uri } => {
+                std::future::poll_fn(|context| sender.poll_ready(context)).await.ok()?;
+                let head = http::Request::post(uri.clone())
+                    .header(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/grpc"))
+                    .header(http::header::TE, http::HeaderValue::from_static("trailers"));
+                let (response, mut stream) = sender.send_request(head.body(()).ok()?, false).ok()?;
+                stream.send_data(Bytes::copy_from_slice(&self.request), true).ok()?;
+                let (mut body, mut size) = (response.await.ok()?.into_body(), 0);
+                while let Some(data) = body.data().await {
+                    let count = data.ok()?.len();
+                    body.flow_control().release_capacity(count).ok()?;
+                    size += count;
+                }
+                (body.trailers().await.ok()??.get("grpc-status")? == "0").then_some(size)
+            }
+        }
+    }
+}
+
+async fn links(target: &Target, operation: Operation, count: usize) -> Vec<Link> {
+    let connect = async || {
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, target.port)).await.expect("the server listens");
+        stream.set_nodelay(true).expect("a TCP socket has this option");
+        stream
+    };
+    let mut links = Vec::new();
+    if let Wire::Grpc = target.wire {
+        let mut builder = h2::client::Builder::new();
+        builder.initial_connection_window_size(WINDOW_BYTES);
+        let (sender, connection) = builder.handshake(connect().await).await.expect("etcd speaks HTTP/2");
+        tokio::spawn(connection);
+        let method = if operation == Operation::Write { "Put" } else { "Range" };
+        let uri = format!("http://127.0.0.1:{}/etcdserverpb.KV/{method}", target.port);
+        let uri: http::Uri = uri.parse().expect("it is a URI");
+        links.resize_with(count, || Link::Grpc { sender: sender.clone(), uri: uri.clone() });
+    }
+    while links.len() < count {
+        links.push(Link::Http { stream: connect().await, received: Vec::with_capacity(2048), body: Vec::new() });
+    }
+    links
+}
+
+/// The request for the first key.
+fn request(target: &Target, operation: Operation) -> Vec<u8> {
+    let (value, write) = ("v".repeat(VALUE_BYTES), operation == Operation::Write);
+    let text = |line: &str, headers: &str, body: &str| message(target.port, line, headers, body).into_bytes();
+    match &target.wire {
+        Wire::Rest(token) => {
+            let (method, body) = if write { ("PUT", value.as_str()) } else { ("GET", "") };
+            let query = if write { "" } else { "?consistency=linearizable" };
+            text(&format!("{method} /kv/{KEY}{query}"), &format!("Authorization: Bearer {token}\r\n"), body)
+        }
+        Wire::Gateway => {
+            let (key, value) = (BASE64_STANDARD.encode(KEY), BASE64_STANDARD.encode(value));
+            if write {
+                text("POST /v3/kv/put", "", &format!(r#"{{"key":"{key}","value":"{value}"}}"#))
+            } else {
+                text("POST /v3/kv/range", "", &format!(r#"{{"key":"{key}"}}"#))
+            }
+        }
+        Wire::Grpc => {
+            // Protocol buffers: field 1 is the key. Field 2 is the value, with its length as a varint of two bytes.
+            let mut fields = [&[0x0a, KEY.len() as u8], KEY.as_bytes()].concat();
+            if write {
+                fields.extend([0x12, 0x80 | (VALUE_BYTES & 0x7f) as u8, (VALUE_BYTES >> 7) as u8]);
+                fields.extend(value.bytes());
+            }
+            [&[0][..], &(fields.len() as u32).to_be_bytes(), &fields].concat()
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Native nodes beside etcd: the same client, the same disk, the same run.
+//!
+//! Run it with `cargo xtask bench-node`. Each round starts every system on empty folders, one after another, so a busy
+//! minute hurts all alike. All requests go to the leader. The tables give medians over the rounds. Read `load` for the
+//! client, `system` for how the servers run, and `report` for the columns.
+
+mod load;
+mod report;
+mod system;
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::{Parser, ValueEnum};
+use quorumscope_tests::process::Site;
+
+use load::{Limit, Load, Operation, VALUE_BYTES};
+use report::{Memory, Sample, Samples};
+use system::{Running, System};
+
+/// The clients that fill the keys and that write for the memory measurement.
+const BULK_CLIENTS: usize = 256;
+/// The memory measurement looks at the processes after this many writes.
+const MEMORY_STEP: u64 = 100_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Measure {
+    Writes,
+    Reads,
+    Memory,
+}
+
+/// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
+#[derive(Parser)]
+struct Options {
+    /// The `quorumscope` program
+    #[arg(long, default_value = "target/release/quorumscope")]
+    binary: PathBuf,
+    /// The systems to run
+    #[arg(long, value_delimiter = ',', default_value = "raft,etcd-3.4,etcd-3.5,etcd-3.4-grpc,etcd-3.5-grpc,pbft")]
+    systems: Vec<System>,
+    /// What to measure
+    #[arg(long, value_delimiter = ',', default_value = "writes,reads,memory")]
+    measure: Vec<Measure>,
+    /// Numbers of concurrent clients
+    #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = clap::value_parser!(u16).range(1..=5000))]
+    clients: Vec<u16>,
+    /// The length of one measurement; a fifth more warms up
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    seconds: u64,
+    /// How often each system takes its turn
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// The number of distinct keys
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    keys: u64,
+    /// The writes before memory is measured
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    memory_writes: u64,
+    /// Holds the data folders and the etcd programs; its disk is the one measured
+    #[arg(long, default_value_os_t = default_folder())]
+    folder: PathBuf,
+}
+
+fn default_folder() -> PathBuf {
+    PathBuf::from(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into())).join("bench-node")
+}
+
+fn main() -> std::process::ExitCode {
+    let options = Options::parse();
+    if let Err(error) = options.systems.iter().try_for_each(|system| system.install(&options)) {
+        eprintln!("error: {error}");
+        return std::process::ExitCode::FAILURE;
+    }
+    system::raise_file_limit();
+    report::heading(&options);
+    if options.measure.iter().any(|measure| *measure != Measure::Memory) {
+        let (mut samples, mut bare) = (Samples::new(), Vec::new());
+        for round in 1..=options.rounds {
+            bare.push(bare_syncs(&options.folder, Duration::from_secs(options.seconds)));
+            eprintln!("round {round}: append and fdatasync, {:.0} a second", bare[bare.len() - 1]);
+            options.systems.iter().for_each(|system| turn(*system, &options, &mut samples));
+        }
+        report::speed(&samples, bare);
+    }
+    if options.measure.contains(&Measure::Memory) {
+        let mut systems: Vec<_> = options.systems.iter().map(|system| system.fastest()).collect();
+        systems.retain(|system| *system != System::Pbft);
+        systems.sort_unstable();
+        systems.dedup();
+        let rows: Vec<_> = systems.into_iter().map(|system| memory(system, &options)).collect();
+        report::memory(&rows, options.memory_writes);
+    }
+    std::process::ExitCode::SUCCESS
+}
+
+/// Appends one value and syncs, again and again. Returns the syncs a second.
+fn bare_syncs(folder: &Path, length: Duration) -> f64 {
+    let site = Site::new(folder);
+    let mut file = File::create(site.folder.join("bare")).expect("the folder takes a file");
+    let (start, mut count) = (Instant::now(), 0_u32);
+    while start.elapsed() < length {
+        file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the disk takes a write");
+        count += 1;
+    }
+    f64::from(count) / start.elapsed().as_secs_f64()
+}
+
+/// Measures one system on a new cluster.
+fn turn(system: System, options: &Options, samples: &mut Samples) {
+    let running = Running::start(system, options, false);
+    for (measure, operation) in [(Measure::Writes, Operation::Write), (Measure::Reads, Operation::Read)] {
+        // PBFT orders a read like a write.
+        if !options.measure.contains(&measure) || (system, operation) == (System::Pbft, Operation::Read) {
+            continue;
+        }
+        if operation == Operation::Read {
+            write_all(&mut bulk(&running, system, options), options.keys);
+        }
+        for clients in &options.clients {
+            let mut load = Load::connect(&running.target(system), operation, usize::from(*clients), options.keys);
+            let length = Duration::from_secs(options.seconds);
+            load.run(Limit::Time(length / 5));
+            let before = running.counters();
+            let outcome = load.run(Limit::Time(length));
+            let sample = Sample::new(&outcome, &before, &running.counters());
+            eprintln!("  {system} {operation:?} {clients}: {sample}");
+            samples.entry((operation, *clients, system)).or_default().push(sample);
+        }
+    }
+}
+
+fn bulk(running: &Running, system: System, options: &Options) -> Load {
+    Load::connect(&running.target(system.fastest()), Operation::Write, BULK_CLIENTS, options.keys)
+}
+
+/// Makes `count` successful writes.
+fn write_all(load: &mut Load, count: u64) {
+    let outcome = load.run(Limit::Successes(count));
+    assert!(
+        outcome.latencies_us.len() as u64 == count,
+        "{} writes failed: the leader may have changed",
+        outcome.failed
+    );
+}
+
+fn memory(system: System, options: &Options) -> Memory {
+    let running = Running::start(system, options, true);
+    let (start, mut written, mut peak, mut last) = (Instant::now(), 0, 0.0_f64, 0.0);
+    while written < options.memory_writes {
+        // New connections follow a change of leader.
+        let step = Limit::Successes(MEMORY_STEP.min(options.memory_writes - written));
+        let done = bulk(&running, system, options).run(step).latencies_us.len() as u64;
+        assert!(done > 0, "{system} takes no more writes after {written}");
+        written += done;
+        last = running.resident_mib();
+        peak = peak.max(last);
+        if written % (10 * MEMORY_STEP) < done {
+            eprintln!("  {system}: {last:.0} MiB after {written} writes");
+        }
+    }
+    Memory { system, last, peak, seconds: start.elapsed().as_secs_f64() }
+}

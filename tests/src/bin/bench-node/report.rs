@@ -1,0 +1,176 @@
+//! The benchmark's Markdown tables.
+//!
+//! Each cell is the median of its own column over the rounds. A dash means that the system does not report the value.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quorumscope_tests::percentile;
+
+use crate::Options;
+use crate::load::{Operation, Outcome, VALUE_BYTES};
+use crate::system::{Counters, RETENTION, System};
+
+/// The samples of all rounds, by operation, clients and system.
+pub type Samples = BTreeMap<(Operation, u16, System), Vec<Sample>>;
+
+/// One measurement. Processor times are microseconds for each operation.
+pub struct Sample {
+    rate: f64,
+    p50_ms: Option<f64>,
+    p99_ms: Option<f64>,
+    syncs: Option<f64>,
+    server_us: Option<f64>,
+    client_us: Option<f64>,
+    signature_us: Option<f64>,
+    failed: u64,
+}
+
+/// The resident memory of a system's largest node, in MiB.
+pub struct Memory {
+    pub system: System,
+    pub last: f64,
+    pub peak: f64,
+    pub seconds: f64,
+}
+
+impl Sample {
+    pub fn new(outcome: &Outcome, before: &Counters, after: &Counters) -> Self {
+        let count = outcome.latencies_us.len() as f64;
+        let ms = |percent| percentile(&outcome.latencies_us, percent).map(|us| f64::from(us) / 1e3);
+        let rise = |of: fn(&Counters) -> Option<f64>| Some(of(after)? - of(before)?);
+        let each_us = |of| rise(of).map(|seconds| seconds * 1e6 / count);
+        Self {
+            rate: count / outcome.seconds,
+            p50_ms: ms(50),
+            p99_ms: ms(99),
+            syncs: rise(|counters| counters.syncs).map(|syncs| syncs / outcome.seconds),
+            server_us: each_us(|counters| counters.server_seconds),
+            client_us: each_us(|counters| counters.client_seconds),
+            signature_us: each_us(|counters| counters.signature_seconds),
+            failed: outcome.failed,
+        }
+    }
+
+    /// The medians, and the failures of all rounds.
+    fn of_rounds(rounds: &[Self]) -> Self {
+        let middle = |of: fn(&Self) -> Option<f64>| median(rounds.iter().filter_map(of).collect());
+        Self {
+            rate: middle(|sample| Some(sample.rate)).unwrap_or_default(),
+            p50_ms: middle(|sample| sample.p50_ms),
+            p99_ms: middle(|sample| sample.p99_ms),
+            syncs: middle(|sample| sample.syncs),
+            server_us: middle(|sample| sample.server_us),
+            client_us: middle(|sample| sample.client_us),
+            signature_us: middle(|sample| sample.signature_us),
+            failed: rounds.iter().map(|sample| sample.failed).sum(),
+        }
+    }
+}
+
+const COLUMNS: &str = "a second | p50, ms | p99, ms | syncs a second | servers, µs | client, µs | failed";
+
+impl fmt::Display for Sample {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (p50, p99, syncs) = (cell(self.p50_ms, 2), cell(self.p99_ms, 2), cell(self.syncs, 0));
+        let (server, client) = (cell(self.server_us, 0), cell(self.client_us, 0));
+        write!(formatter, "{:.0} | {p50} | {p99} | {syncs} | {server} | {client} | {}", self.rate, self.failed)
+    }
+}
+
+fn cell(value: Option<f64>, decimals: usize) -> String {
+    value.map_or_else(|| "–".into(), |value| format!("{value:.decimals$}"))
+}
+
+fn median(mut values: Vec<f64>) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    percentile(&values, 50)
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+fn table(title: &str, columns: &str) {
+    println!("\n{title}\n\n| {columns} |\n|{}", " ---: |".repeat(columns.split('|').count()));
+}
+
+pub fn heading(options: &Options) {
+    let mut versions: Vec<_> = options.systems.iter().filter_map(|system| system.version(options)).collect();
+    versions.sort();
+    versions.dedup();
+    let Options { rounds, seconds, keys, .. } = options;
+    println!("{}. Servers and client share {} cores.", versions.join("; "), cores());
+    println!("{keys} keys, values of {VALUE_BYTES} bytes, medians of {rounds} rounds of {seconds} s.");
+    println!("Syncs are those of one node's log. The µs are processor time for each operation.");
+    eprintln!("columns: {COLUMNS}");
+}
+
+pub fn speed(samples: &Samples, bare: Vec<f64>) {
+    let medians: BTreeMap<_, _> = samples.iter().map(|(key, rounds)| (*key, Sample::of_rounds(rounds))).collect();
+    for (operation, title) in [(Operation::Write, "Writes"), (Operation::Read, "Linearizable reads")] {
+        let rows: Vec<_> = samples.iter().filter(|(key, _)| key.0 == operation).collect();
+        if !rows.is_empty() {
+            table(title, &format!("clients | system | {COLUMNS} | slowest and fastest round"));
+        }
+        for (key @ (_, clients, system), rounds) in rows {
+            let rates = || rounds.iter().map(|sample| sample.rate);
+            let (least, most) = (rates().fold(f64::MAX, f64::min), rates().fold(0.0, f64::max));
+            println!("| {clients} | {system} | {} | {least:.0}–{most:.0} |", medians[key]);
+        }
+    }
+    ratios(&medians);
+    let bare = median(bare).unwrap_or_default();
+    println!("\nA bare loop appends {VALUE_BYTES} bytes and calls fdatasync {bare:.0} times a second.");
+    for ((_, _, system), sample) in medians.iter().filter(|(key, _)| (key.0, key.1) == (Operation::Write, 1)) {
+        println!("With one client, {system} reaches {:.2} of that.", sample.rate / bare);
+    }
+    signatures(&medians);
+}
+
+type Medians = BTreeMap<(Operation, u16, System), Sample>;
+
+fn ratios(medians: &Medians) {
+    let mut rows = Vec::new();
+    for ((operation, clients, _), ours) in medians.iter().filter(|(key, _)| key.2 == System::Raft) {
+        let against = |systems: [System; 2]| {
+            let theirs = || systems.iter().filter_map(|system| medians.get(&(*operation, *clients, *system)));
+            let rate = theirs().map(|sample| sample.rate).reduce(f64::max).map(|best| ours.rate / best);
+            let p99 = theirs().filter_map(|sample| sample.p99_ms).reduce(f64::min);
+            format!("{} | {}", cell(rate, 2), cell(p99.zip(ours.p99_ms).map(|(best, ours)| ours / best), 2))
+        };
+        let (json, grpc) = ([System::Etcd34, System::Etcd35], [System::Etcd34Grpc, System::Etcd35Grpc]);
+        rows.push(format!("| {operation:?} | {clients} | {} | {} |", against(json), against(grpc)));
+    }
+    if !rows.is_empty() && medians.keys().any(|key| !matches!(key.2, System::Raft | System::Pbft)) {
+        let columns = "operation | clients | rate, JSON | p99, JSON | rate, gRPC | p99, gRPC";
+        table("Raft divided by the better etcd", columns);
+        println!("{}", rows.join("\n"));
+    }
+}
+
+/// The limit is the rate at which signing and verifying alone would fill the cores that four nodes can use.
+fn signatures(medians: &Medians) {
+    let rows: Vec<_> = medians.iter().filter(|(key, _)| key.2 == System::Pbft).collect();
+    if !rows.is_empty() {
+        let columns = "clients | commands a second | signatures, µs | limit a second | share of the limit";
+        table("PBFT and the limit that signatures set, at the batch sizes of this run", columns);
+    }
+    for ((_, clients, _), sample) in rows {
+        let limit = sample.signature_us.map(|us| cores().min(4) as f64 * 1e6 / us);
+        let (cost, share) = (cell(sample.signature_us, 1), cell(limit.map(|limit| sample.rate / limit), 2));
+        println!("| {clients} | {:.0} | {cost} | {} | {share} |", sample.rate, cell(limit, 0));
+    }
+}
+
+pub fn memory(rows: &[Memory], writes: u64) {
+    let title = format!("Resident memory of the largest node after {writes} writes. etcd compacts every {RETENTION}.");
+    table(&title, "system | at the end, MiB | highest sample, MiB | raft divided by it | seconds");
+    let ours = rows.iter().find(|row| row.system == System::Raft);
+    for Memory { system, last, peak, seconds } in rows {
+        println!(
+            "| {system} | {last:.0} | {peak:.0} | {} | {seconds:.0} |",
+            cell(ours.map(|ours| ours.last / last), 2)
+        );
+    }
+}

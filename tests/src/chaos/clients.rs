@@ -1,0 +1,246 @@
+//! The clients of a chaos run and what they record.
+//!
+//! A [`Client`] sets, deletes and reads a few shared keys, and a [`Recorder`] keeps that history. The [`Ledger`] has one
+//! writer of unique keys for each node. A paused leader therefore cannot hide that another node takes writes again.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::types::{ClientId, RequestNumber, Time};
+use quorumscope_lab::check::linearizable::{self, History, Verdict};
+
+use super::Draw;
+use crate::cluster::{self, Cluster};
+use crate::http::{Connection, Failure, Reply};
+
+/// A client waits this long for an answer.
+pub const TIMEOUT: Duration = Duration::from_secs(1);
+/// A client tries one operation this often.
+const ATTEMPTS: usize = 8;
+/// A client waits this long between attempts.
+const BACK_OFF: Duration = Duration::from_millis(25);
+/// The checker's steps for one round.
+const BUDGET: u64 = 10_000_000;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A history that threads share. The lock gives its events their real-time order, so they need no timestamps.
+#[derive(Debug, Default)]
+pub struct Recorder(Mutex<History>);
+
+/// What a client learned about an operation.
+enum Learned {
+    /// It happened and found this value.
+    Answer(Option<String>),
+    Refused,
+    Nothing,
+}
+
+impl Recorder {
+    fn record(&self, client: u64, operation: Operation, perform: impl FnOnce() -> Learned) {
+        let client = ClientId(client);
+        let number = {
+            let mut history = lock(&self.0);
+            let number = RequestNumber(history.len() + 1);
+            history.invoke(Time(0), client, number, operation.into());
+            number
+        };
+        match perform() {
+            Learned::Answer(value) => lock(&self.0).answer(Time(0), client, number, value.as_deref()),
+            Learned::Refused => lock(&self.0).refuse(client, number),
+            Learned::Nothing => {}
+        }
+    }
+
+    pub(super) fn read_last(&self, key: &str, read: impl FnOnce() -> Option<String>) {
+        self.record(0, Operation::Get { key: key.into() }, || Learned::Answer(read()));
+    }
+
+    /// The verdict of the laboratory's checker.
+    pub fn verdict(&self) -> Verdict {
+        linearizable::check(&lock(&self.0), BUDGET)
+    }
+
+    /// The numbers of answered and of open operations.
+    pub fn counts(&self) -> (usize, usize) {
+        let history = lock(&self.0);
+        let open = history.answered_since(Time(0)).filter(|(_, at)| at.is_none()).count();
+        (history.answered_since(Time(0)).count() - open, open)
+    }
+}
+
+/// How a client works.
+#[derive(Clone, Copy, Debug)]
+pub struct Style {
+    /// With a session, a client repeats a write whose outcome it does not know.
+    pub session: bool,
+    /// The consistency of its reads.
+    pub reads: &'static str,
+}
+
+/// A client of the shared keys. Its session lasts through all rounds.
+#[derive(Debug)]
+pub struct Client {
+    id: u64,
+    style: Style,
+    connections: Vec<Connection>,
+    session: Option<String>,
+    /// The number of its last write. It rises across sessions.
+    number: u64,
+    draw: Draw,
+}
+
+impl Client {
+    /// A client of the first voters.
+    pub fn new(cluster: &Cluster, id: u64, style: Style, seed: u64) -> Self {
+        let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
+        Self { id, style, connections, session: None, number: 1, draw: Draw::new(seed) }
+    }
+
+    pub(super) fn work(&mut self, recorder: &Recorder, keys: &[String], pace: Duration, stopped: impl Fn() -> bool) {
+        while !stopped() {
+            let key = keys[self.draw.below(keys.len())].clone();
+            let operation = match self.draw.below(10) {
+                0 => Operation::Delete { key },
+                1..5 => Operation::Set { key, value: format!("{}.{}", self.id, self.number) },
+                _ => Operation::Get { key },
+            };
+            // Starting anywhere lets a deposed leader answer, if it would.
+            let node = self.draw.below(self.connections.len()) as u16 + 1;
+            self.perform(recorder, node, operation);
+            sleep(self.draw.up_to(pace * 2));
+        }
+    }
+
+    /// Performs and records an operation. The first attempt goes to `node`.
+    pub fn perform(&mut self, recorder: &Recorder, node: u16, operation: Operation) {
+        let (request, body) = match &operation {
+            Operation::Set { key, value } => (format!("PUT /kv/{key}"), value.clone()),
+            Operation::Delete { key } => (format!("DELETE /kv/{key}"), String::new()),
+            Operation::Get { key } => (format!("GET /kv/{key}?consistency={}", self.style.reads), String::new()),
+            Operation::SetFor { .. } => unreachable!("the clients set no time to live"),
+        };
+        let reads = matches!(operation, Operation::Get { .. });
+        let headers = if reads { String::new() } else { self.next_write(node) };
+        recorder.record(self.id, operation, || {
+            let (reply, doubt) = self.attempts(node, &request, &headers, &body, reads || !headers.is_empty());
+            match reply {
+                Some(reply) if reply.status == 200 || (reads && reply.status == 404) => {
+                    return Learned::Answer(reply.text(if reads { "value" } else { "previous" }));
+                }
+                // The session has expired.
+                Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
+                Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
+                None => {}
+            }
+            if doubt { Learned::Nothing } else { Learned::Refused }
+        });
+    }
+
+    /// The session headers of the next write. They are empty while the client has no session.
+    fn next_write(&mut self, node: u16) -> String {
+        if self.style.session && self.session.is_none() {
+            self.session =
+                self.attempts(node, "POST /sessions", "", "", true).0.and_then(|reply| reply.text("session"));
+        }
+        self.number += 1;
+        let (number, last) = (self.number, self.number - 1);
+        let headers = |session| format!("Session: {session}\r\nRequest-Number: {number}\r\nAcknowledged: {last}\r\n");
+        self.session.as_ref().map(headers).unwrap_or_default()
+    }
+
+    /// Returns the final answer, if any, and whether an unanswered attempt may have happened.
+    fn attempts(
+        &mut self,
+        first: u16,
+        request: &str,
+        headers: &str,
+        body: &str,
+        repeat: bool,
+    ) -> (Option<Reply>, bool) {
+        let (mut node, mut doubt) = (first, false);
+        for _ in 0..ATTEMPTS {
+            let mut leader = None;
+            match self.connections[usize::from(node) - 1].ask_with(request, headers, body) {
+                Ok(reply) if reply.is_refusal() => leader = cluster::number(&reply.json()["leader"]),
+                Err(Failure::NotSent) => {}
+                Ok(Reply { status: 504, .. }) | Err(Failure::Unanswered) => doubt = true,
+                Ok(reply) => return (Some(reply), doubt),
+            }
+            if doubt && !repeat {
+                break;
+            }
+            if leader.is_none() {
+                sleep(BACK_OFF);
+            }
+            node = leader.unwrap_or(node % self.connections.len() as u16 + 1);
+        }
+        (None, doubt)
+    }
+}
+
+/// The acknowledged writes of unique keys in one round.
+#[derive(Debug)]
+pub(super) struct Ledger {
+    round: usize,
+    acknowledged: Mutex<Vec<Acknowledged>>,
+}
+
+#[derive(Debug)]
+struct Acknowledged {
+    key: String,
+    index: u64,
+    began: Instant,
+    ended: Instant,
+}
+
+impl Ledger {
+    pub(super) fn new(round: usize) -> Self {
+        Self { round, acknowledged: Mutex::default() }
+    }
+
+    /// Writes new keys to one node until the round ends.
+    pub(super) fn write(&self, node: u16, mut connection: Connection, pace: Duration, stopped: impl Fn() -> bool) {
+        for number in (0..).take_while(|_| !stopped()) {
+            let (key, began) = (format!("unique/{}/{node}/{number}", self.round), Instant::now());
+            match connection.ask(&format!("PUT /kv/{key}"), &value_of(&key)) {
+                Ok(reply) if reply.status == 200 => {
+                    assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
+                    let index = reply.json()["index"].as_u64().expect("a write has an index");
+                    let mut acknowledged = lock(&self.acknowledged);
+                    acknowledged.push(Acknowledged { key, index, began, ended: Instant::now() });
+                }
+                Ok(reply) => assert!(reply.is_refusal() || reply.status == 504, "the write of {key} got {reply:?}"),
+                Err(_) => {}
+            }
+            sleep(pace);
+        }
+    }
+
+    /// When the cluster first acknowledged a write that began after `instant`.
+    pub(super) fn first_after(&self, instant: Instant) -> Option<Instant> {
+        lock(&self.acknowledged).iter().find(|write| write.began >= instant).map(|write| write.ended)
+    }
+
+    /// The longest time between two acknowledgements.
+    pub(super) fn longest_pause(&self) -> Duration {
+        lock(&self.acknowledged).windows(2).map(|pair| pair[1].ended - pair[0].ended).max().unwrap_or_default()
+    }
+
+    /// The highest acknowledged index.
+    pub(super) fn index(&self) -> u64 {
+        lock(&self.acknowledged).iter().map(|write| write.index).max().unwrap_or(0)
+    }
+
+    pub(super) fn pairs(&self) -> Vec<(String, String)> {
+        lock(&self.acknowledged).iter().map(|write| (write.key.clone(), value_of(&write.key))).collect()
+    }
+}
+
+fn value_of(key: &str) -> String {
+    format!("value of {key}")
+}

@@ -1,0 +1,216 @@
+//! The faults of a chaos run: how each strikes, what must hold meanwhile, and how it heals.
+//!
+//! While a fault leaves a healthy quorum, the cluster must acknowledge a new write before the fault heals.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::clients::Ledger;
+use super::{Draw, Report};
+use crate::cluster::Cluster;
+use crate::{PATIENCE, eventually};
+
+/// The restarts in one storm.
+const STORM: usize = 6;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "`KINDS` describes each")]
+pub enum Fault {
+    KillLeader,
+    PauseLeader,
+    MuteLeader,
+    DeafenLeader,
+    HangLeader,
+    Transfer,
+    KillFollower,
+    PauseFollower,
+    CutLink,
+    HangFollower,
+    SlowDisk,
+    FullDisk,
+    KillAll,
+    Storm,
+    RollingRestart,
+    Upgrade,
+}
+
+const KINDS: [(Fault, &str); 16] = [
+    (Fault::KillLeader, "SIGKILL of the leader"),
+    (Fault::PauseLeader, "SIGSTOP of the leader"),
+    (Fault::MuteLeader, "cut from the leader to all"),
+    (Fault::DeafenLeader, "cut from all to the leader"),
+    (Fault::HangLeader, "hanging disk of the leader"),
+    (Fault::Transfer, "leadership transfer"),
+    (Fault::KillFollower, "SIGKILL of a follower"),
+    (Fault::PauseFollower, "SIGSTOP of a follower"),
+    (Fault::CutLink, "one-way cut of one link"),
+    (Fault::HangFollower, "hanging disk of a follower"),
+    (Fault::SlowDisk, "slow disk"),
+    (Fault::FullDisk, "full disk"),
+    (Fault::KillAll, "SIGKILL of all nodes"),
+    (Fault::Storm, "restart storm"),
+    (Fault::RollingRestart, "rolling restart"),
+    (Fault::Upgrade, "rolling upgrade to format 2"),
+];
+
+impl Fault {
+    /// The name in reports.
+    pub fn name(self) -> &'static str {
+        KINDS.iter().find(|(fault, _)| *fault == self).map_or("", |(_, name)| name)
+    }
+
+    /// Each kind once. A cluster upgrades only in the first pass, and only Raft transfers leadership.
+    pub fn deck(protocol: &str, first: bool) -> Vec<Self> {
+        let mut deck: Vec<_> = KINDS.iter().map(|(fault, _)| *fault).collect();
+        deck.retain(|fault| *fault != if first { Self::RollingRestart } else { Self::Upgrade });
+        deck.retain(|fault| *fault != Self::Transfer || protocol == "raft");
+        deck
+    }
+
+    fn hits_leader(self) -> bool {
+        self <= Self::Transfer
+    }
+}
+
+/// Strikes one round's fault.
+pub(super) struct Nemesis<'a> {
+    pub(super) cluster: &'a mut Cluster,
+    pub(super) draw: &'a mut Draw,
+    pub(super) ledger: &'a Ledger,
+    pub(super) report: &'a mut Report,
+    pub(super) hold: Duration,
+}
+
+impl Nemesis<'_> {
+    /// Strikes and heals. The cluster acknowledges a write before and after.
+    pub(super) fn strike(&mut self, fault: Fault) {
+        self.progress("before the fault");
+        sleep(self.draw.up_to(self.hold / 4));
+        let (nodes, leader) = (self.cluster.nodes(), self.cluster.leader());
+        let follower = self.draw.pick(&self.cluster.others(leader));
+        let victim = if fault.hits_leader() { leader } else { follower };
+        let any = self.draw.pick(&nodes);
+        match fault {
+            Fault::KillLeader | Fault::KillFollower => {
+                self.endure(fault, |cluster| cluster.kill(&[victim]));
+                self.recover(fault, &[victim]);
+            }
+            Fault::PauseLeader | Fault::PauseFollower => {
+                self.endure(fault, |cluster| cluster.pause(victim));
+                self.cluster.resume();
+            }
+            Fault::MuteLeader => self.inject(fault, &[leader], &cut(&self.cluster.others(leader))),
+            Fault::DeafenLeader => self.inject(fault, &self.cluster.others(leader), &cut(&[leader])),
+            Fault::CutLink => {
+                let (from, to) = self.draw.pick(&[(leader, follower), (follower, leader)]);
+                self.inject(fault, &[from], &cut(&[to]));
+            }
+            Fault::HangLeader | Fault::HangFollower => self.inject(fault, &[victim], &json!({ "disk_hangs": true })),
+            Fault::SlowDisk => {
+                let delay_ms = self.draw.pick(&[5, 20, 50, 100]);
+                self.inject(fault, &[any], &json!({ "disk_delay_ms": delay_ms }));
+            }
+            Fault::FullDisk => {
+                let full = if self.draw.below(2) == 0 { vec![any] } else { nodes };
+                self.inject(fault, &full, &json!({ "disk_full": true }));
+            }
+            Fault::Transfer => self.endure(fault, |cluster| transfer(cluster, leader, follower)),
+            Fault::KillAll => {
+                self.cluster.kill(&nodes);
+                self.recover(fault, &nodes);
+            }
+            Fault::Storm => self.storm(&nodes),
+            Fault::RollingRestart => nodes.iter().for_each(|node| self.restart(fault, *node)),
+            Fault::Upgrade => self.upgrade(&nodes),
+        }
+        self.progress("after the fault");
+        sleep(self.hold / 4);
+    }
+
+    /// Waits for the acknowledgement of a write that begins from now on, and returns its time.
+    fn progress(&mut self, when: &str) -> Instant {
+        let now = Instant::now();
+        eventually(&format!("the cluster acknowledges a write {when}"), || {
+            self.cluster.assert_alive();
+            self.ledger.first_after(now)
+        })
+    }
+
+    /// Starts a fault, measures the failover, and lets the fault last.
+    fn endure(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
+        let start = Instant::now();
+        begin(self.cluster);
+        // A leader with a full disk refuses writes by design.
+        if fault != Fault::FullDisk {
+            let failover = self.progress("during the fault") - start;
+            self.report.kinds.entry(fault).or_default().failovers.extend(fault.hits_leader().then_some(failover));
+        }
+        sleep(self.hold / 2 + self.draw.up_to(self.hold / 2));
+    }
+
+    fn inject(&mut self, fault: Fault, nodes: &[u16], faults: &Value) {
+        self.endure(fault, |cluster| nodes.iter().for_each(|node| cluster.inject(*node, faults)));
+        nodes.iter().for_each(|node| self.cluster.inject(*node, &json!({})));
+    }
+
+    /// Starts nodes. Measures until each is ready and has applied all that was acknowledged before its start.
+    fn recover(&mut self, fault: Fault, nodes: &[u16]) {
+        let (start, index, mut waiting) = (Instant::now(), self.ledger.index(), nodes.to_vec());
+        nodes.iter().for_each(|node| self.cluster.start(*node));
+        eventually(&format!("the nodes {nodes:?} are ready and have applied {index}"), || {
+            self.cluster.assert_alive();
+            let recovered = waiting.extract_if(.., |node| self.cluster.has_applied(*node, index));
+            self.report.kinds.entry(fault).or_default().recoveries.extend(recovered.map(|_| start.elapsed()));
+            waiting.is_empty().then_some(())
+        });
+    }
+
+    /// Kills and starts nodes without waiting, so some die while they recover.
+    fn storm(&mut self, nodes: &[u16]) {
+        for _ in 0..STORM {
+            let node = self.draw.pick(nodes);
+            self.cluster.kill(&[node]);
+            self.cluster.start(node);
+            sleep(self.draw.up_to(self.hold / 4));
+        }
+        nodes.iter().for_each(|node| self.cluster.await_applied(*node, 0));
+    }
+
+    fn restart(&mut self, fault: Fault, node: u16) {
+        self.cluster.terminate(node);
+        self.recover(fault, &[node]);
+        self.progress("between two restarts");
+    }
+
+    /// Restarts each node without its format limit, and then raises the format.
+    fn upgrade(&mut self, nodes: &[u16]) {
+        let raise = |cluster: &Cluster| cluster.insist("POST /raft/format", "", r#"{"level":2}"#);
+        let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
+        self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
+        for node in nodes {
+            let early = raise(self.cluster);
+            assert!((400..500).contains(&early.status), "n{node} cannot write format 2 yet, but: {early:?}");
+            self.restart(Fault::Upgrade, *node);
+            assert_eq!(eventually("the node tells its format", || format(self.cluster, *node)), 1);
+        }
+        // The node that is asked may not have reconnected to all peers yet.
+        eventually("the cluster raises its format", || (raise(self.cluster).status < 300).then_some(()));
+        for node in nodes {
+            eventually(&format!("n{node} writes format 2"), || format(self.cluster, *node).filter(|level| *level == 2));
+        }
+    }
+}
+
+fn cut(nodes: &[u16]) -> Value {
+    json!({ "cut": nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>() })
+}
+
+/// Asks for a transfer. An election may interfere, so only a malformed request or a server error fails.
+fn transfer(cluster: &Cluster, from: u16, to: u16) {
+    let body = json!({ "to": format!("n{to}") }).to_string();
+    let reply = cluster.connect(from, PATIENCE).ask("POST /raft/transfer", &body).expect("the leader answers");
+    assert!(reply.is_refusal() || matches!(reply.status, 200..300 | 409 | 504), "the transfer got {reply:?}");
+}

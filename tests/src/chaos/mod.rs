@@ -1,0 +1,164 @@
+//! Real processes under a drawn schedule of faults.
+//!
+//! A run is a series of rounds on one cluster. In each round clients work on new keys, one fault strikes and heals, and
+//! the laboratory's checker decides the round's history. Short histories keep the checker within its budget. Every node
+//! must then hold each unique key that the cluster acknowledged. The run ends with SIGKILL for all nodes and a check of
+//! all keys. The seed fixes the schedule, but not the timing of the processes.
+//!
+//! SIGKILL keeps the page cache, so these runs do not test power cuts. The store's own tests do.
+
+pub mod clients;
+mod faults;
+mod report;
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use quorumscope_lab::check::linearizable::Verdict;
+use rand_core::{Rng as _, SeedableRng as _};
+use rand_xoshiro::Xoshiro256PlusPlus;
+
+use crate::cluster::{Cluster, Plan};
+use clients::{Client, Ledger, Recorder, Style};
+pub use faults::Fault;
+use faults::Nemesis;
+pub use report::Report;
+
+/// The entries between snapshots. A node that is down for a second falls behind the leader's log.
+const SNAPSHOT_THRESHOLD: u32 = 64;
+/// The clients of the shared keys: whether each has a session, and how it reads.
+const STYLES: [Style; 4] = [
+    Style { session: true, reads: "linearizable" },
+    Style { session: true, reads: "lease" },
+    Style { session: false, reads: "linearizable" },
+    Style { session: false, reads: "lease" },
+];
+
+/// What to run.
+#[derive(Clone, Debug)]
+pub struct Settings<'a> {
+    /// The `quorumscope` program.
+    pub binary: &'a Path,
+    /// The cluster's protocol.
+    pub protocol: &'a str,
+    /// Fixes the schedule.
+    pub seed: u64,
+    /// The run continues until this time has passed and every kind of fault has struck once.
+    pub length: Duration,
+    /// A fault lasts up to this long after the cluster has recovered from it.
+    pub hold: Duration,
+    /// Makes the clients read stale values and record them as linearizable. The run must then fail.
+    pub stale_reads: bool,
+}
+
+/// Random choices from a seed.
+#[derive(Debug)]
+pub struct Draw(Xoshiro256PlusPlus);
+
+impl Draw {
+    fn new(seed: u64) -> Self {
+        Self(Xoshiro256PlusPlus::seed_from_u64(seed))
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        (self.0.next_u64() % bound as u64) as usize
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+
+    fn up_to(&mut self, longest: Duration) -> Duration {
+        longest * self.below(1001) as u32 / 1000
+    }
+}
+
+/// Stops the clients when a round ends, also in a panic.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Runs the schedule.
+///
+/// # Panics
+/// A history is not linearizable or undecided, an acknowledged write is lost, a node exits by itself, or the cluster
+/// makes no progress although a quorum is healthy.
+pub fn run(settings: &Settings<'_>) -> Report {
+    let plan = Plan::new(settings.binary, settings.protocol)
+        .with("CONSENSUS_SNAPSHOT_THRESHOLD", SNAPSHOT_THRESHOLD)
+        .with("NODE_MAX_FORMAT", 1);
+    let mut cluster = Cluster::launch(plan);
+    let mut draw = Draw::new(settings.seed);
+    let client = |(id, style): (u64, Style)| {
+        let style = if settings.stale_reads { Style { reads: "stale", ..style } } else { style };
+        Client::new(&cluster, id, style, settings.seed.wrapping_add(id))
+    };
+    let mut clients: Vec<_> = (1..).zip(STYLES).map(client).collect();
+    let (start, mut report, mut written) = (Instant::now(), Report::default(), Vec::new());
+    let mut deck = Fault::deck(settings.protocol, true);
+    while !deck.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
+        let fault = deck.swap_remove(draw.below(deck.len()));
+        report.rounds += 1;
+        eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
+        let ledger = Ledger::new(report.rounds);
+        let nemesis = Nemesis {
+            cluster: &mut cluster,
+            draw: &mut draw,
+            ledger: &ledger,
+            report: &mut report,
+            hold: settings.hold,
+        };
+        round(nemesis, fault, &mut clients);
+        let pairs = ledger.pairs();
+        cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, ledger.index(), &pairs));
+        written.extend(pairs);
+        if deck.is_empty() {
+            report.passes += 1;
+            deck = Fault::deck(settings.protocol, false);
+        }
+    }
+    cluster.kill(&cluster.nodes());
+    cluster.start_all();
+    let index = cluster.set("end", "of the run");
+    cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &written));
+    cluster.assert_alive();
+    Report { unique_keys: written.len(), length: start.elapsed(), ..report }
+}
+
+/// Runs the clients through one fault and checks their history.
+fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
+    let (recorder, stop, ledger) = (Recorder::default(), AtomicBool::new(false), nemesis.ledger);
+    let keys: Vec<_> = (1..=3).map(|key| format!("shared/{}/{key}", nemesis.report.rounds)).collect();
+    let stopped = || stop.load(Ordering::Relaxed);
+    // Under the Byzantine protocols every node takes writes, and each costs signatures.
+    let pace = Duration::from_millis(if nemesis.cluster.plan.nodes == 3 { 10 } else { 40 });
+    std::thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        for client in clients.iter_mut() {
+            scope.spawn(|| client.work(&recorder, &keys, pace * 2, stopped));
+        }
+        for node in nemesis.cluster.nodes() {
+            let connection = nemesis.cluster.connect(node, clients::TIMEOUT);
+            scope.spawn(move || ledger.write(node, connection, pace, stopped));
+        }
+        nemesis.strike(fault);
+    });
+    let Nemesis { cluster, report, .. } = nemesis;
+    cluster.assert_alive();
+    // The last values must fit the history too.
+    keys.iter().for_each(|key| recorder.read_last(key, || cluster.get(key)));
+    match recorder.verdict() {
+        Verdict::Linearizable => {}
+        Verdict::NotLinearizable(why) => panic!("round {} is not linearizable: {why}", report.rounds),
+        Verdict::Undecided => panic!("the checker could not decide round {}", report.rounds),
+    }
+    let (answered, open) = recorder.counts();
+    report.answered += answered;
+    report.open += open;
+    report.kinds.entry(fault).or_default().pauses.push(ledger.longest_pause());
+}

@@ -1,0 +1,77 @@
+//! The counts and wall times of a chaos run, as a Markdown table.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use super::Fault;
+use crate::percentile;
+
+/// What a run that passed has seen.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// Its wall time.
+    pub length: Duration,
+    /// Its rounds. Each has one fault and one history.
+    pub rounds: usize,
+    /// How often it went through all kinds of faults.
+    pub passes: usize,
+    /// The answered operations in the histories.
+    pub answered: usize,
+    /// The operations in the histories whose outcome stayed unknown.
+    pub open: usize,
+    /// The acknowledged unique keys. Every node held each of them.
+    pub unique_keys: usize,
+    pub(super) kinds: BTreeMap<Fault, Times>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Times {
+    /// From a fault on the leader to the acknowledgement of the first write that began after it.
+    pub(super) failovers: Vec<Duration>,
+    /// For each round, the longest time between two acknowledgements.
+    pub(super) pauses: Vec<Duration>,
+    /// From the start of a process until it is ready and has caught up.
+    pub(super) recoveries: Vec<Duration>,
+}
+
+impl fmt::Display for Times {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} |", self.pauses.len())?;
+        for times in [&self.failovers, &self.pauses, &self.recoveries] {
+            let mut sorted: Vec<_> = times.iter().map(Duration::as_millis).collect();
+            sorted.sort_unstable();
+            match percentile(&sorted, 50).zip(percentile(&sorted, 99)) {
+                Some((p50, p99)) => write!(formatter, " {p50} / {p99} |")?,
+                None => write!(formatter, " – |")?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(formatter, "| fault | count | failover | longest pause | recovery |")?;
+        writeln!(formatter, "| --- | ---: | ---: | ---: | ---: |")?;
+        let mut all = Times::default();
+        for (fault, times) in &self.kinds {
+            writeln!(formatter, "| {} | {times}", fault.name())?;
+            all.failovers.extend(&times.failovers);
+            all.pauses.extend(&times.pauses);
+            all.recoveries.extend(&times.recoveries);
+        }
+        let Self { rounds, answered, open, unique_keys, .. } = self;
+        write!(
+            formatter,
+            "| all | {all}\n\n\
+             Times are p50 / p99 in ms of wall time. With fewer than 100 samples, p99 is the maximum.\n\
+             Failover: from the fault to the acknowledgement of the first write that began after it.\n\
+             Longest pause: the longest time between two acknowledgements in a round.\n\
+             Recovery: from the start of a process until it is ready and has caught up.\n\n\
+             {rounds} histories in {} s, all linearizable: {answered} answered operations, {open} of unknown outcome.\n\
+             Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself.",
+            self.length.as_secs()
+        )
+    }
+}

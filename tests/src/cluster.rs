@@ -1,0 +1,280 @@
+//! A cluster of real `quorumscope node` processes on loopback.
+//!
+//! Nodes are numbers: 1 is `n1`. The harness uses only the command line and the REST API.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::http::{self, Connection, Reply};
+use crate::process::{Process, Signal, Site};
+use crate::{PATIENCE, eventually};
+
+/// The names of the protocols.
+pub const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
+
+/// How long a status request or one attempt of a retried request may take.
+const ATTEMPT: Duration = Duration::from_secs(3);
+
+/// What to start.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The `quorumscope` program.
+    pub binary: PathBuf,
+    /// The cluster's folder is made in this one.
+    pub parent: PathBuf,
+    /// One of [`PROTOCOLS`].
+    pub protocol: String,
+    /// The number of voters.
+    pub nodes: u16,
+    /// Configuration overrides, without the prefix `QUORUMSCOPE_`. A node reads them when it starts.
+    pub overrides: BTreeMap<&'static str, String>,
+}
+
+impl Plan {
+    /// The smallest cluster that tolerates one fault. It accepts injected faults.
+    pub fn new(binary: &Path, protocol: &str) -> Self {
+        let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
+        let (parent, overrides) = (std::env::temp_dir(), BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]));
+        Self { binary: binary.into(), parent, protocol: protocol.into(), nodes, overrides }
+    }
+
+    /// Adds an override.
+    #[must_use]
+    pub fn with(mut self, key: &'static str, value: impl ToString) -> Self {
+        self.overrides.insert(key, value.to_string());
+        self
+    }
+}
+
+/// The processes of a cluster. Dropping it kills them.
+#[derive(Debug)]
+pub struct Cluster {
+    /// How nodes start.
+    pub plan: Plan,
+    /// The administrator's token.
+    pub token: String,
+    processes: BTreeMap<u16, Process>,
+    paused: Option<u16>,
+    /// The folder and the ports.
+    pub site: Site,
+}
+
+impl Cluster {
+    /// Generates keys and configuration. It formats and starts nothing.
+    pub fn generate(plan: Plan) -> Self {
+        let site = Site::new(&plan.parent);
+        let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
+        let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
+        cluster.run(&format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}"));
+        let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
+        cluster.token = token.expect("`keys generate` writes a token").trim().into();
+        cluster
+    }
+
+    /// Generates, formats and starts a cluster, and waits until every node is ready.
+    pub fn launch(plan: Plan) -> Self {
+        let mut cluster = Self::generate(plan);
+        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        cluster.start_all();
+        cluster
+    }
+
+    /// The first voters.
+    pub fn nodes(&self) -> Vec<u16> {
+        (1..=self.plan.nodes).collect()
+    }
+
+    /// The first voters without `node`.
+    pub fn others(&self, node: u16) -> Vec<u16> {
+        (1..=self.plan.nodes).filter(|other| *other != node).collect()
+    }
+
+    /// The nodes that run and are not paused.
+    pub fn awake(&self) -> Vec<u16> {
+        self.processes.keys().copied().filter(|node| self.paused != Some(*node)).collect()
+    }
+
+    /// A `quorumscope` command in the cluster's folder. Spaces separate the arguments.
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(std::path::absolute(&self.plan.binary).expect("the binary has a path"));
+        command.args(arguments.split(' ')).current_dir(&self.site.folder);
+        command.envs(self.plan.overrides.iter().map(|(key, value)| (format!("QUORUMSCOPE_{key}"), value)));
+        command.env("QUORUMSCOPE_CLIENT", "cluster/client.toml");
+        command
+    }
+
+    /// Runs a command. Returns its output if it succeeds, and its error message if not.
+    pub fn try_run(&self, arguments: &str) -> Result<String, String> {
+        let output = self.command(arguments).output();
+        let output = output.unwrap_or_else(|error| panic!("cannot start {}: {error}", self.plan.binary.display()));
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
+    pub fn run(&self, arguments: &str) -> String {
+        self.try_run(arguments).unwrap_or_else(|error| panic!("`quorumscope {arguments}` failed: {error}"))
+    }
+
+    /// Formats a node's data folder with `--init` or `--restore FILE`.
+    pub fn format(&self, node: u16, how: &str) {
+        self.run(&format!("node --config cluster/n{node}/node.toml {how}"));
+    }
+
+    /// Starts a node without waiting for it.
+    pub fn start(&mut self, node: u16) {
+        let mut command = self.command(&format!("node --config cluster/n{node}/node.toml"));
+        let replaced = self.processes.insert(node, Process::start(&mut command, &self.site.log(node)));
+        assert!(replaced.is_none(), "n{node} was running already");
+    }
+
+    /// Starts the first voters and waits until they are ready.
+    pub fn start_all(&mut self) {
+        self.nodes().into_iter().for_each(|node| self.start(node));
+        self.nodes().into_iter().for_each(|node| self.await_applied(node, 0));
+    }
+
+    /// A running node's process.
+    pub fn process(&mut self, node: u16) -> &mut Process {
+        self.processes.get_mut(&node).unwrap_or_else(|| panic!("n{node} does not run"))
+    }
+
+    /// Sends SIGKILL to these nodes at once and waits for their end.
+    pub fn kill(&mut self, nodes: &[u16]) {
+        self.assert_alive();
+        nodes.iter().for_each(|node| self.process(*node).signal(Signal::KILL));
+        self.processes.retain(|node, _| !nodes.contains(node));
+        self.paused.take_if(|paused| nodes.contains(paused));
+    }
+
+    /// Sends SIGTERM. The node must exit with success.
+    pub fn terminate(&mut self, node: u16) {
+        self.process(node).signal(Signal::TERM);
+        let status = self.await_exit(node);
+        assert!(status.success(), "n{node} ended with {status} after SIGTERM");
+    }
+
+    /// Waits until a node exits.
+    pub fn await_exit(&mut self, node: u16) -> ExitStatus {
+        let status = eventually(&format!("n{node} exits"), || self.process(node).ended());
+        self.processes.remove(&node);
+        status
+    }
+
+    /// Pauses a node with SIGSTOP.
+    pub fn pause(&mut self, node: u16) {
+        assert!(self.paused.replace(node).is_none(), "the harness pauses one node at a time");
+        self.process(node).pause();
+    }
+
+    /// Resumes the paused node.
+    pub fn resume(&mut self) {
+        if let Some(node) = self.paused.take() {
+            self.process(node).signal(Signal::CONT);
+        }
+    }
+
+    /// Panics if a node has exited by itself.
+    pub fn assert_alive(&mut self) {
+        for (node, process) in &mut self.processes {
+            if let Some(status) = process.ended() {
+                panic!("n{node} exited by itself with {status}");
+            }
+        }
+    }
+
+    /// A connection to a node's API with the administrator's token.
+    pub fn connect(&self, node: u16, timeout: Duration) -> Connection {
+        Connection::new(self.site.port + node, &self.token, timeout)
+    }
+
+    /// A node's `/raft/status`, if it answers.
+    pub fn status(&self, node: u16) -> Option<Value> {
+        let reply = self.connect(node, ATTEMPT).ask("GET /raft/status", "").ok()?;
+        (reply.status == 200).then(|| reply.json())
+    }
+
+    /// One of a node's metrics, if it answers and has it.
+    pub fn metric(&self, node: u16, name: &str) -> Option<f64> {
+        http::metric(&self.connect(node, ATTEMPT).ask("GET /metrics", "").ok()?.body, name)
+    }
+
+    /// Whether a node is ready and has applied `index`.
+    pub fn has_applied(&self, node: u16, index: u64) -> bool {
+        self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200)
+            && self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
+    }
+
+    /// Waits until a node is ready and has applied `index`.
+    pub fn await_applied(&mut self, node: u16, index: u64) {
+        eventually(&format!("n{node} is ready and has applied {index}"), || {
+            self.assert_alive();
+            self.has_applied(node, index).then_some(())
+        });
+    }
+
+    /// Waits until a majority of the awake nodes names one of them as leader.
+    pub fn leader(&self) -> u16 {
+        eventually("a majority names a leader", || {
+            let awake = self.awake();
+            let named: Vec<_> = awake.iter().filter_map(|node| number(&self.status(*node)?["leader"])).collect();
+            let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
+            awake.iter().copied().find(|node| votes(*node) * 2 > awake.len())
+        })
+    }
+
+    /// Replaces a node's injected faults.
+    pub fn inject(&self, node: u16, faults: &Value) {
+        let reply = self.connect(node, PATIENCE).ask("PUT /faults", &faults.to_string());
+        assert!(reply.as_ref().is_ok_and(|reply| reply.status < 300), "n{node} did not take {faults}: {reply:?}");
+    }
+
+    /// Tries the awake nodes in turn until one gives a final answer. The request may happen more than once.
+    #[track_caller]
+    pub fn insist(&self, request: &str, headers: &str, body: &str) -> Reply {
+        let mut nodes = self.awake().into_iter().cycle();
+        eventually(&format!("`{request}` is answered"), || {
+            let reply = self.connect(nodes.next()?, ATTEMPT).ask_with(request, headers, body).ok()?;
+            (!reply.is_refusal() && reply.status != 504).then_some(reply)
+        })
+    }
+
+    /// Sets a key and returns the index of the write.
+    #[track_caller]
+    pub fn set(&self, key: &str, value: &str) -> u64 {
+        let reply = self.insist(&format!("PUT /kv/{key}"), "", value);
+        assert_eq!(reply.status, 200, "{reply:?}");
+        reply.json()["index"].as_u64().expect("a write has an index")
+    }
+
+    /// Reads a key linearizably.
+    #[track_caller]
+    pub fn get(&self, key: &str) -> Option<String> {
+        let reply = self.insist(&format!("GET /kv/{key}"), "", "");
+        assert!(matches!(reply.status, 200 | 404), "{reply:?}");
+        reply.text("value")
+    }
+
+    /// Checks that a node's own state holds these keys and values once it has applied `index`.
+    pub fn assert_holds(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
+        self.await_applied(node, index);
+        let mut connection = self.connect(node, PATIENCE);
+        for (key, value) in pairs {
+            let request = format!("GET /kv/{key}?consistency=stale");
+            let reply = eventually(&format!("n{node} answers `{request}`"), || {
+                connection.ask(&request, "").ok().filter(|reply| !reply.is_refusal())
+            });
+            assert_eq!(reply.text("value").as_ref(), Some(value), "n{node} lost the acknowledged {key}: {reply:?}");
+        }
+    }
+}
+
+/// The number in a node's name, such as 2 in `"n2"`.
+pub fn number(name: &Value) -> Option<u16> {
+    name.as_str()?.strip_prefix('n')?.parse().ok()
+}

@@ -1,0 +1,157 @@
+//! A small blocking HTTP/1.1 client with keep-alive.
+//!
+//! It never retries and follows no redirect. A history must know whether a request may have reached the node.
+
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
+use std::time::Duration;
+
+use serde_json::Value;
+
+/// A response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// The status code.
+    pub status: u16,
+    /// The body.
+    pub body: String,
+}
+
+impl Reply {
+    /// The body as JSON, or null.
+    pub fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap_or_default()
+    }
+
+    /// A string field of the body.
+    pub fn text(&self, field: &str) -> Option<String> {
+        self.json()[field].as_str().map(str::to_owned)
+    }
+
+    /// Whether the API promises that the request did not happen and that a retry may succeed.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self.status, 307 | 429 | 503)
+    }
+}
+
+/// Why there is no response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// The client could not connect.
+    NotSent,
+    /// The request may have arrived.
+    Unanswered,
+}
+
+/// A connection to a loopback port. It reconnects when needed.
+#[derive(Debug)]
+pub struct Connection {
+    port: u16,
+    authorization: String,
+    timeout: Duration,
+    stream: Option<TcpStream>,
+}
+
+impl Connection {
+    /// Connects at the first request. An empty token is not sent.
+    pub fn new(port: u16, token: &str, timeout: Duration) -> Self {
+        let authorization = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
+        Self { port, authorization, timeout, stream: None }
+    }
+
+    /// Sends a request such as `PUT /kv/x` and waits for the response.
+    pub fn ask(&mut self, request: &str, body: &str) -> Result<Reply, Failure> {
+        self.ask_with(request, "", body)
+    }
+
+    /// Like [`Self::ask`], with more header lines. Each ends in CRLF.
+    pub fn ask_with(&mut self, request: &str, headers: &str, body: &str) -> Result<Reply, Failure> {
+        self.send(request, headers, body)?;
+        self.receive()
+    }
+
+    /// Sends a request without waiting.
+    pub fn send(&mut self, request: &str, headers: &str, body: &str) -> Result<(), Failure> {
+        let kept = self.stream.take().filter(is_idle);
+        let mut stream = kept.map_or_else(|| self.connect(), Ok).map_err(|_| Failure::NotSent)?;
+        let kind = if body.starts_with('{') { "Content-Type: application/json\r\n" } else { "" };
+        let text = message(self.port, request, &format!("{}{kind}{headers}", self.authorization), body);
+        stream.write_all(text.as_bytes()).map_err(|_| Failure::Unanswered)?;
+        self.stream = Some(stream);
+        Ok(())
+    }
+
+    /// Waits for the response to the last request.
+    pub fn receive(&mut self) -> Result<Reply, Failure> {
+        let mut stream = self.stream.take().ok_or(Failure::NotSent)?;
+        let (mut received, mut body, mut buffer) = (Vec::new(), Vec::new(), [0; 16 << 10]);
+        loop {
+            match stream.read(&mut buffer) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Ok(0) | Err(_) => return Err(Failure::Unanswered),
+                Ok(count) => received.extend_from_slice(&buffer[..count]),
+            }
+            if let Some(status) = parse(&received, &mut body) {
+                self.stream = Some(stream);
+                return Ok(Reply { status, body: String::from_utf8_lossy(&body).into_owned() });
+            }
+        }
+    }
+
+    fn connect(&self) -> std::io::Result<TcpStream> {
+        let stream = TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, self.port).into(), self.timeout)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(self.timeout))?;
+        stream.set_write_timeout(Some(self.timeout))?;
+        Ok(stream)
+    }
+}
+
+/// Whether the server has neither closed the connection nor sent anything.
+fn is_idle(stream: &TcpStream) -> bool {
+    stream.set_nonblocking(true).is_ok()
+        && stream.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+        && stream.set_nonblocking(false).is_ok()
+}
+
+/// The text of a request.
+pub fn message(port: u16, request: &str, headers: &str, body: &str) -> String {
+    format!("{request} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
+}
+
+/// Returns the status and fills `body` once `received` holds a whole response.
+///
+/// # Panics
+/// The bytes are not HTTP.
+pub fn parse(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
+    let mut headers = [httparse::EMPTY_HEADER; 24];
+    let mut response = httparse::Response::new(&mut headers);
+    let httparse::Status::Complete(head) = response.parse(received).expect("the server speaks HTTP") else {
+        return None;
+    };
+    let header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+    let mut rest = &received[head..];
+    body.clear();
+    if header("transfer-encoding").is_none() {
+        let length = header("content-length").and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
+        body.extend_from_slice(rest.get(..length.unwrap_or(0))?);
+        return response.code;
+    }
+    loop {
+        let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(rest).expect("a chunk") else {
+            return None;
+        };
+        if size == 0 {
+            return response.code.filter(|_| rest.ends_with(b"\r\n\r\n"));
+        }
+        let end = start + size as usize;
+        body.extend_from_slice(rest.get(start..end)?);
+        rest = rest.get(end + 2..)?;
+    }
+}
+
+/// The sum of all series of a metric in Prometheus text. `None` if there is no such metric.
+pub fn metric(text: &str, name: &str) -> Option<f64> {
+    let series = text.lines().filter_map(|line| line.strip_prefix(name)).filter(|rest| rest.starts_with([' ', '{']));
+    series.filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
+}

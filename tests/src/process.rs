@@ -1,0 +1,106 @@
+//! Processes, folders and ports that a test owns and releases on drop.
+
+use std::fs::{self, File};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+
+use rustix::process::Pid;
+pub use rustix::process::Signal;
+
+/// How many lines of each log a failure prints.
+const LOG_LINES: usize = 25;
+
+/// A child process. Dropping it sends SIGKILL and waits for the end.
+#[derive(Debug)]
+pub struct Process(Child);
+
+impl Process {
+    /// Starts a command and appends its output to `log`.
+    pub fn start(command: &mut Command, log: &Path) -> Self {
+        let open = || File::options().create(true).append(true).open(log).expect("the log can be written");
+        let child = command.stdin(Stdio::null()).stdout(open()).stderr(open()).spawn();
+        Self(child.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program())))
+    }
+
+    /// The process id.
+    pub fn id(&self) -> u32 {
+        self.0.id()
+    }
+
+    /// Sends a signal, unless the process has ended.
+    pub fn signal(&mut self, signal: Signal) {
+        if self.ended().is_none() {
+            rustix::process::kill_process(Pid::from_child(&self.0), signal).expect("a child takes signals");
+        }
+    }
+
+    /// Sends SIGSTOP and waits until the process has stopped.
+    pub fn pause(&mut self) {
+        self.signal(Signal::STOP);
+        let seen = rustix::process::waitpid(Some(Pid::from_child(&self.0)), rustix::process::WaitOptions::UNTRACED);
+        assert!(matches!(seen, Ok(Some((_, status))) if status.stopped()), "the process did not pause: {seen:?}");
+    }
+
+    /// The exit status, if the process has ended.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.0.try_wait().expect("a child has a status")
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A new folder and a block of free loopback ports. A panic keeps the folder and prints the end of each log in it.
+#[derive(Debug)]
+pub struct Site {
+    /// The folder.
+    pub folder: PathBuf,
+    /// The nine ports above this one are free, and the nine above this one plus 100.
+    pub port: u16,
+    /// Listening on `port` reserves the block against other tests, also in other processes.
+    _reservation: TcpListener,
+}
+
+impl Site {
+    /// Makes the folder in `parent`. The ports are below the ephemeral range, so no client takes a stopped node's port.
+    pub fn new(parent: &Path) -> Self {
+        let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
+        let blocks = (20_000..32_000).step_by(200).flat_map(|hundreds| (hundreds..hundreds + 100).step_by(10));
+        let mut free = blocks.filter_map(|port| {
+            let reservation = bind(port)?;
+            (1..10).chain(101..110).all(|offset| bind(port + offset).is_some()).then_some((port, reservation))
+        });
+        let (port, _reservation) = free.next().expect("a block of ports between 20000 and 32000 is free");
+        let folder = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
+        // A failed run with the same process id may have left it.
+        let _ = fs::remove_dir_all(&folder);
+        fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("cannot make {}: {error}", folder.display()));
+        Self { folder, port, _reservation }
+    }
+
+    /// The log file of node `node`.
+    pub fn log(&self, node: u16) -> PathBuf {
+        self.folder.join(format!("n{node}.log"))
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            let _ = fs::remove_dir_all(&self.folder);
+            return;
+        }
+        for path in (1..10).map(|node| self.log(node)) {
+            let Ok(text) = fs::read_to_string(&path) else { continue };
+            let lines: Vec<_> = text.lines().collect();
+            eprintln!("--- {}\n{}", path.display(), lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
+        }
+        eprintln!("logs and data are kept in {}", self.folder.display());
+    }
+}

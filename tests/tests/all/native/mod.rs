@@ -1,0 +1,37 @@
+//! Black-box tests of `quorumscope node` on real processes and disks.
+//!
+//! No test asserts a time. On a loaded machine an election can happen at any moment, and the tests allow for that.
+
+mod chaos;
+mod operations;
+mod shipped;
+
+use std::path::{Path, PathBuf};
+
+use quorumscope_tests::cluster::{Cluster, Plan};
+
+/// The program under test: `QUORUMSCOPE_BIN`, or the one in the build folder.
+pub fn binary() -> PathBuf {
+    let built = || Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug").join("quorumscope");
+    let binary = std::env::var_os("QUORUMSCOPE_BIN").map_or_else(built, PathBuf::from);
+    assert!(binary.is_file(), "there is no {}: build it with `cargo build -p quorumscope`", binary.display());
+    binary
+}
+
+fn raft() -> Plan {
+    Plan::new(&binary(), "raft")
+}
+
+/// Writes `count` keys under `prefix` and adds them to `pairs`. Returns the last index.
+fn fill(cluster: &Cluster, prefix: &str, count: usize, pairs: &mut Vec<(String, String)>) -> u64 {
+    let new: Vec<_> = (0..count).map(|number| (format!("{prefix}/{number}"), format!("{prefix} {number}"))).collect();
+    let index = new.iter().map(|(key, value)| cluster.set(key, value)).max();
+    pairs.extend(new);
+    index.unwrap_or(0)
+}
+
+/// Opens a session and returns the headers of its first write.
+fn session(cluster: &Cluster) -> String {
+    let session = cluster.insist("POST /sessions", "", "").text("session").expect("the cluster opens a session");
+    format!("Session: {session}\r\nRequest-Number: 2\r\n")
+}

@@ -1,0 +1,84 @@
+//! What an operator relies on: each protocol keeps its data, a backup restores, and the command line works.
+
+use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::eventually;
+
+use super::{binary, fill, raft, session};
+
+fn survives_sigkill_of_one_and_of_all(protocol: &str) {
+    let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with("CONSENSUS_SNAPSHOT_THRESHOLD", 8));
+    let mut pairs = Vec::new();
+    fill(&cluster, "first", 10, &mut pairs);
+    let leader = cluster.leader();
+    cluster.kill(&[leader]);
+    let index = fill(&cluster, "without-one", 10, &mut pairs);
+    cluster.start(leader);
+    cluster.assert_holds(leader, index, &pairs);
+
+    cluster.kill(&cluster.nodes());
+    cluster.start_all();
+    assert_eq!(cluster.get("without-one/9").as_deref(), Some("without-one 9"));
+    let index = fill(&cluster, "after-all", 2, &mut pairs);
+    cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &pairs));
+}
+
+#[test]
+fn raft_survives_sigkill_of_one_and_of_all() {
+    survives_sigkill_of_one_and_of_all("raft");
+}
+
+#[test]
+fn paxos_survives_sigkill_of_one_and_of_all() {
+    survives_sigkill_of_one_and_of_all("paxos");
+}
+
+#[test]
+fn pbft_survives_sigkill_of_one_and_of_all() {
+    survives_sigkill_of_one_and_of_all("pbft");
+}
+
+#[test]
+fn hotstuff_survives_sigkill_of_one_and_of_all() {
+    survives_sigkill_of_one_and_of_all("hotstuff");
+}
+
+#[test]
+fn hybrid_survives_sigkill_of_one_and_of_all() {
+    survives_sigkill_of_one_and_of_all("hybrid");
+}
+
+#[test]
+fn restored_cluster_keeps_data_and_sessions() {
+    let (mut old, mut pairs) = (Cluster::launch(raft()), Vec::new());
+    let headers = session(&old);
+    assert_eq!(old.insist("PUT /kv/once", &headers, "first").status, 200);
+    old.set("once", "second");
+    let old_index = fill(&old, "kept", 10, &mut pairs);
+    eventually("the backup succeeds", || old.try_run("admin backup saved").ok());
+    old.set("late", "not in the backup");
+    old.kill(&old.nodes());
+
+    let mut new = Cluster::generate(raft());
+    std::fs::copy(old.site.folder.join("saved"), new.site.folder.join("saved")).expect("the backup is a file");
+    new.nodes().into_iter().for_each(|node| new.format(node, "--restore saved"));
+    new.start_all();
+    let retry = new.insist("PUT /kv/once", &headers, "first");
+    assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first answer: {retry:?}");
+    assert_eq!(new.get("once").as_deref(), Some("second"));
+    assert_eq!(new.get("late"), None);
+    let index = new.set("new", "write");
+    assert!(index > old_index + (1 << 32), "indexes continue far above the old cluster's, not at {index}");
+    new.nodes().into_iter().for_each(|node| new.assert_holds(node, index, &pairs));
+}
+
+#[test]
+fn kv_command_sets_gets_and_deletes() {
+    let cluster = Cluster::launch(raft());
+    cluster.run("kv set app/x 1");
+    assert_eq!(cluster.get("app/x").as_deref(), Some("1"));
+    cluster.set("app/x", "two");
+    assert_eq!(cluster.run("kv get app/x").trim(), "two");
+    cluster.run("kv delete app/x");
+    assert_eq!(cluster.get("app/x"), None);
+    assert!(cluster.try_run("kv get app/x").is_err());
+}
