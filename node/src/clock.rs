@@ -53,6 +53,14 @@ pub fn unix_now_us() -> u64 {
     u64::try_from(unix.as_micros()).unwrap_or(u64::MAX)
 }
 
+/// The processor time of the calling thread. Zero on systems without such a clock.
+pub(crate) fn thread_time() -> Duration {
+    #[cfg(unix)]
+    return rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default();
+    #[cfg(not(unix))]
+    Duration::ZERO
+}
+
 #[cfg(unix)]
 fn mono() -> Mono {
     use rustix::time::{ClockId, clock_gettime};

@@ -4,17 +4,48 @@
 //! every member may submit requests. No client can sign as the operator.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use quorumscope_core::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signer, Verified, Verifier,
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signature, Signer, Statement, Verified, Verifier,
 };
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::NodeId;
 
+use crate::clock::thread_time;
 use crate::gateway::home;
 
 /// How many verified signatures a node remembers. Proposals and certificates repeat them.
 const REMEMBERED: usize = 1_024;
+
+/// The processor time that this process has spent on signing and verifying.
+static SPENT_NS: AtomicU64 = AtomicU64::new(0);
+
+/// The processor time spent on signatures since the process started.
+pub(crate) fn time_spent() -> Duration {
+    Duration::from_nanos(SPENT_NS.load(Ordering::Relaxed))
+}
+
+fn timed<T>(work: impl FnOnce() -> T) -> T {
+    let (start, result) = (thread_time(), work());
+    SPENT_NS.fetch_add(thread_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
+    result
+}
+
+/// A signer that counts its processor time.
+#[derive(Debug)]
+struct Timed(Ed25519Signer);
+
+impl Signer for Timed {
+    fn identity(&self) -> Identity {
+        self.0.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        timed(|| self.0.sign(statement))
+    }
+}
 
 /// A node's own key.
 #[derive(Debug)]
@@ -40,7 +71,7 @@ impl Keys {
         let mut ring = Ed25519Ring::default();
         keys.iter().try_for_each(|(node, key)| ring.register(Identity::Node(*node), *key))?;
         Ok(Self {
-            own: Arc::new(Ed25519Signer::new(Identity::Node(node), secret)),
+            own: Arc::new(Timed(Ed25519Signer::new(Identity::Node(node), secret))),
             members: Members { ring, nodes: keys.iter().map(|(node, _)| *node).collect() },
             verified: Verified::new(REMEMBERED),
             claims: Vec::new(),
@@ -70,12 +101,13 @@ impl Verifier for Members {
         };
         let by = |node: NodeId, claim: &Claim| Claim { by: Identity::Node(node), ..claim.clone() };
         let usual = |claim: &Claim| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
-        if self.ring.verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
+        let verify = |claims: &[Claim]| timed(|| self.ring.verify(claims));
+        if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
             return Ok(());
         }
         let holds = |claim: &&Claim| match home_of(claim) {
-            Some(_) => self.nodes.iter().any(|node| self.ring.verify(&[by(*node, claim)]).is_ok()),
-            None => self.ring.verify(std::slice::from_ref(claim)).is_ok(),
+            Some(_) => self.nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
+            None => verify(std::slice::from_ref(claim)).is_ok(),
         };
         claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
     }

@@ -12,6 +12,7 @@ use quorumscope_core::record::Detail;
 
 use crate::api::{Context, threat};
 use crate::observed::{Counters, LATENCY_BOUNDS_US, Observed};
+use crate::signatures;
 
 /// The gauges for latency and throughput cover at least this long.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -123,6 +124,7 @@ fn table(context: &Context, now: &Observed, recent: &Recent) -> Vec<Metric> {
         ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(now.snapshot_bytes)),
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
         ("consensus.byzantine.convictions", "", "Replicas convicted of a lie.", gauge(convicted)),
+        ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
         ("consensus.protocol.switches", "", "Switches of the hybrid between its modes.", counter(totals.switches)),
         ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(threat(now) as u64)),
         ("consensus.disk.syncs", "", "Syncs of the log.", counter(disk.syncs)),
