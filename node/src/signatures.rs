@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorumscope_core::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signature, Signer, Statement, Verified, Verifier,
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signature, Signer, Statement, Verified,
+    Verifier,
 };
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::NodeId;
@@ -129,9 +130,13 @@ mod tests {
         let mut keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
         let session = client_of(NodeId(1), 7);
         let n1 = ClientId(ClientId::NODES | 1);
-        for (client, by, holds) in
-            [(session, 1, true), (session, 2, true), (session, 3, false), (ClientId::OPERATOR, 1, false), (n1, 2, false)]
-        {
+        for (client, by, holds) in [
+            (session, 1, true),
+            (session, 2, true),
+            (session, 3, false),
+            (ClientId::OPERATOR, 1, false),
+            (n1, 2, false),
+        ] {
             let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
             let bundle = Bundle::signed(9, proposals, &signer(by));
             assert_eq!(keys.hold(|claims| claims.push(bundle.claim(9))), holds, "{client} by n{by}");

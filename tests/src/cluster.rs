@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::http::{self, Connection, Reply};
+use crate::http::{Connection, Reply};
 use crate::process::{Process, Signal, Site};
 use crate::{PATIENCE, eventually};
 
@@ -199,9 +199,9 @@ impl Cluster {
         (reply.status == 200).then(|| reply.json())
     }
 
-    /// One of a node's metrics, if it answers and has it.
-    pub fn metric(&self, node: u16, name: &str) -> Option<f64> {
-        http::metric(&self.connect(node, ATTEMPT).ask("GET /metrics", "").ok()?.body, name)
+    /// How often a node's log holds this text.
+    pub fn logged(&self, node: u16, text: &str) -> usize {
+        std::fs::read_to_string(self.site.log(node)).expect("the node has a log").matches(text).count()
     }
 
     /// Whether a node is ready and has applied `index`.
@@ -218,13 +218,15 @@ impl Cluster {
         });
     }
 
-    /// Waits until a majority of the awake nodes names one of them as leader.
+    /// Waits until a majority of the awake nodes names one of them as leader. HotStuff changes its leader with every
+    /// view and its nodes are often a view apart, so there one node's word is enough.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
             let awake = self.awake();
             let named: Vec<_> = awake.iter().filter_map(|node| number(&self.status(*node)?["leader"])).collect();
             let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
-            awake.iter().copied().find(|node| votes(*node) * 2 > awake.len())
+            let needed = if self.plan.protocol == "hotstuff" { 1 } else { awake.len() / 2 + 1 };
+            awake.iter().copied().filter(|node| votes(*node) >= needed).max_by_key(|node| votes(*node))
         })
     }
 

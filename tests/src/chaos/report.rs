@@ -22,6 +22,10 @@ pub struct Report {
     pub open: usize,
     /// The acknowledged unique keys. Every node held each of them.
     pub unique_keys: usize,
+    /// The snapshots that nodes made of their own state.
+    pub snapshots_made: usize,
+    /// The snapshots that nodes received from a peer.
+    pub snapshots_installed: usize,
     pub(super) kinds: BTreeMap<Fault, Times>,
 }
 
@@ -61,7 +65,7 @@ impl fmt::Display for Report {
             all.pauses.extend(&times.pauses);
             all.recoveries.extend(&times.recoveries);
         }
-        let Self { rounds, answered, open, unique_keys, .. } = self;
+        let Self { rounds, answered, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
         write!(
             formatter,
             "| all | {all}\n\n\
@@ -70,6 +74,7 @@ impl fmt::Display for Report {
              Longest pause: the longest time between two acknowledgements in a round.\n\
              Recovery: from the start of a process until it is ready and has caught up.\n\n\
              {rounds} histories in {} s, all linearizable: {answered} answered operations, {open} of unknown outcome.\n\
+             The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n\
              Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself.",
             self.length.as_secs()
         )

@@ -188,7 +188,8 @@ fn wiped_follower_refuses_to_start_and_is_replaced() {
     let data = cluster.site.folder.join(format!("cluster/n{wiped}/data"));
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir(&data)).expect("the node has a data folder");
     cluster.start(wiped);
-    assert_eq!(cluster.await_exit(wiped).code(), Some(1), "it exits with an error, and does not panic");
+    assert_eq!(cluster.await_exit(wiped).code(), Some(3));
+    assert_eq!(cluster.logged(wiped, "the data folder holds no store"), 1);
 
     let kept = cluster.others(wiped);
     let names = |nodes: &[u16]| json!(nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>());
