@@ -19,7 +19,7 @@ use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
 
-use crate::keys::SecretKey;
+use crate::secret::SecretKey;
 use crate::token::{self, Operation};
 pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES};
 use read::Source;

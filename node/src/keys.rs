@@ -6,7 +6,6 @@
 
 mod authority;
 mod files;
-mod secret;
 #[cfg(test)]
 mod tests;
 
@@ -19,10 +18,11 @@ use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::{Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address};
+use crate::entropy::NoEntropy;
+pub use crate::secret::{KeyFileError, SecretKey, verify};
 use crate::token::{Capability, MAX_TOKEN_BYTES, Operation};
 pub(crate) use authority::Authority;
 use files::Files;
-pub use secret::{SecretKey, verify};
 
 /// Node K serves REST on the base port + K, and peers this much higher. Node ids stay below it.
 const PEER_PORT_OFFSET: u16 = 100;
@@ -61,6 +61,9 @@ pub enum KeysError {
     /// `cluster.toml` is missing or wrong.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// A key file is missing or wrong.
+    #[error(transparent)]
+    Key(#[from] KeyFileError),
     /// A file cannot be read or written.
     #[error("{}: {error}", path.display())]
     File {
@@ -69,8 +72,11 @@ pub enum KeysError {
         /// The operating system's answer.
         error: io::Error,
     },
-    /// The operating system gives no random bytes, or signing failed.
-    #[error("cannot make a key or certificate: {0}")]
+    /// The operating system gives no random bytes.
+    #[error(transparent)]
+    Entropy(#[from] NoEntropy),
+    /// A certificate cannot be encoded.
+    #[error("cannot make a certificate: {0}")]
     Crypto(String),
 }
 
@@ -117,7 +123,7 @@ impl Plan {
 /// The plan is wrong, one of the files exists, or a file cannot be written. No file is changed then.
 pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     plan.check()?;
-    let id = crate::random_seed().map_err(|error| KeysError::Crypto(error.to_string()))?;
+    let id = crate::random_seed()?;
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
     let mut cluster = Cluster { id, name, protocol: plan.protocol, members: Vec::new() };

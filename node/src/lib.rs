@@ -34,6 +34,7 @@ mod node;
 mod observed;
 pub mod peers;
 mod propose;
+mod secret;
 mod store;
 pub mod tls;
 pub mod token;

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{PublicKey, Signature};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::{self, SecretKey};
+use crate::secret::{self, SecretKey};
 
 /// Longer text is refused before any decoding.
 pub const MAX_TOKEN_BYTES: usize = 4096;
@@ -104,7 +104,7 @@ impl Capability {
         if claims.aud != format!("{cluster:016x}") {
             return Err(TokenError::OtherCluster);
         }
-        if !keys::verify(key, signed.as_bytes(), &signature) {
+        if !secret::verify(key, signed.as_bytes(), &signature) {
             return Err(TokenError::Forged);
         }
         if now_s >= claims.exp {

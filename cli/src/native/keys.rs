@@ -141,8 +141,10 @@ fn start(file: &Path) -> String {
 /// Gives an error its exit code.
 pub fn failure(error: KeysError) -> Failure {
     match error {
-        KeysError::Input(_) | KeysError::Exists(_) | KeysError::Config(_) => Failure::input(error.to_string()),
+        KeysError::Input(_) | KeysError::Exists(_) | KeysError::Config(_) | KeysError::Key(_) => {
+            Failure::input(error.to_string())
+        }
         KeysError::File { path, error } => Failure::reading(&path, &error),
-        KeysError::Crypto(_) => Failure::environment(error.to_string()),
+        KeysError::Entropy(_) | KeysError::Crypto(_) => Failure::environment(error.to_string()),
     }
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Output};
 use quorumscope_core::rng::Rng;
 use serde_json::Value;
 
+mod cluster;
 mod figures;
 mod sought;
 mod traces;

@@ -16,6 +16,8 @@ pub(crate) const MAX_ZONE_BYTES: usize = 64;
 pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     members(config)?;
     identity(config)?;
+    let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
+    require(paired, "relay", "[relay] needs both url and token_file; set both or neither")?;
     numbers(config)
 }
 

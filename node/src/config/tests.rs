@@ -52,6 +52,7 @@ fn a_wrong_override_names_its_variable() {
         ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
         ("NODE_ALLOW_FAULTS", "yes", "write true, false"),
         ("NODE_MAX_FORMAT", "300", "300"),
+        ("RELAY_URL", "ws://a:1", "set both or neither"),
         ("NODE_ID", "n9", "n9 is not a member"),
         ("CONSENSUS_HEARTBEAT", "50", "as in 150ms"),
         ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),

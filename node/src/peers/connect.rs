@@ -108,7 +108,7 @@ pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
             handshake(&shared, call(&shared.connector, stream, &name), Some(node), &address).await
         };
-        // The attempt may wait for a host that was down. If the peer dials in, its link serves until then.
+        // An attempt may wait long for a host that was down. The link that the peer dials serves meanwhile.
         if let Some((socket, hello)) = attempt.await {
             let opened = Instant::now();
             serve(Arc::clone(&shared), socket, hello, true).await;

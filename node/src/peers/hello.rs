@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::config::{self, NodeConfig, Role};
-use crate::keys::{self, SecretKey};
+use crate::secret::{self, SecretKey};
 use crate::{NoEntropy, tls};
 
 /// The same key signs TLS handshakes and protocol statements. Neither begins with these bytes.
@@ -118,7 +118,7 @@ impl Hello {
             return Err(Refusal::OtherCluster);
         }
         let key = tls::certified_key(&session.certificate, hello.node, cluster).ok_or(Refusal::Certificate)?;
-        if !keys::verify(&key, &statement(&key, &session.nonce, body), &Signature(*signature)) {
+        if !secret::verify(&key, &statement(&key, &session.nonce, body), &Signature(*signature)) {
             return Err(Refusal::Signature);
         }
         Ok((hello, key))

@@ -1,14 +1,14 @@
 //! An Ed25519 secret, and the PKCS #8 file that holds it (RFC 8410).
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
 use quorumscope_core::crypto::{PublicKey, Signature};
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-use super::KeysError;
+use crate::entropy::{NoEntropy, random_seed};
 
 /// DER has one encoding for an Ed25519 key without attributes: these bytes, then the secret. OpenSSL writes the same.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 34, 4, 32];
@@ -17,14 +17,24 @@ const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x
 #[derive(Clone)]
 pub struct SecretKey(SigningKey);
 
+/// A key file that cannot be used. The text quotes nothing from the file.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct KeyFileError {
+    path: PathBuf,
+    problem: String,
+}
+
 impl SecretKey {
     /// Draws a key.
     ///
     /// # Errors
     /// The operating system gives no random bytes.
-    pub fn generate() -> Result<Self, KeysError> {
+    pub fn generate() -> Result<Self, NoEntropy> {
         let mut bytes = [0; 32];
-        getrandom::fill(&mut bytes).map_err(|error| KeysError::Crypto(error.to_string()))?;
+        for word in bytes.as_chunks_mut().0 {
+            *word = random_seed()?.to_le_bytes();
+        }
         Ok(Self::from_bytes(bytes))
     }
 
@@ -38,13 +48,14 @@ impl SecretKey {
     ///
     /// # Errors
     /// The file is unreadable or holds no Ed25519 key.
-    pub fn read(path: &Path) -> Result<Self, KeysError> {
-        let text = std::fs::read(path).map_err(KeysError::at(path))?;
+    pub fn read(path: &Path) -> Result<Self, KeyFileError> {
+        let error = |problem| KeyFileError { path: path.to_owned(), problem };
+        let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
         let der = PrivatePkcs8KeyDer::from_pem_slice(&text).ok();
         let bytes = der.and_then(|der| der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?.try_into().ok());
         bytes.map(Self::from_bytes).ok_or_else(|| {
             let fix = "use a key from `quorumscope keys` or `openssl genpkey -algorithm ed25519`";
-            KeysError::Input(format!("{} holds no Ed25519 key; {fix}", path.display()))
+            error(format!("this file holds no Ed25519 key; {fix}"))
         })
     }
 
