@@ -24,7 +24,7 @@ use crate::token::{Capability, MAX_TOKEN_BYTES, Operation};
 pub(crate) use authority::Authority;
 use files::Files;
 
-/// Node K serves REST on the base port + K, and peers this much higher. Node ids stay below it.
+/// Node K serves REST on the base port + K, and peers this much higher. A new cluster has fewer nodes.
 const PEER_PORT_OFFSET: u16 = 100;
 
 /// How long `admin.token` is valid.

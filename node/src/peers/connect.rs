@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::NodeId;
-use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -34,9 +33,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between dials doubles from the first to the longest. Each is drawn from its upper half.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
-
-/// TLS asks for 4 KiB at a time. This buffer makes one system call serve many such reads.
-const SOCKET_BUFFER_BYTES: usize = 64 << 10;
 
 /// Why a handshake ended without a link.
 #[derive(Debug)]
@@ -128,21 +124,16 @@ pub(super) async fn call(
     name: &str,
 ) -> Result<(Socket, Session), Failure> {
     let server = ServerName::try_from(name.to_owned()).map_err(|_| Failure::Lost)?;
-    let stream = connector.connect(server, buffered(stream)?).await?;
+    let stream = connector.connect(server, link::transport(stream)?).await?;
     let session = session(stream.get_ref().1)?;
     let (socket, _) = client_async_with_config(format!("wss://{name}/"), stream.into(), Some(link::settings())).await?;
     Ok((socket, session))
 }
 
 async fn answer(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Socket, Session), Failure> {
-    let stream = acceptor.accept(buffered(stream)?).await?;
+    let stream = acceptor.accept(link::transport(stream)?).await?;
     let session = session(stream.get_ref().1)?;
     Ok((accept_async_with_config(stream.into(), Some(link::settings())).await?, session))
-}
-
-fn buffered(stream: TcpStream) -> io::Result<BufReader<TcpStream>> {
-    stream.set_nodelay(true)?;
-    Ok(BufReader::with_capacity(SOCKET_BUFFER_BYTES, stream))
 }
 
 fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<Session, Failure> {

@@ -5,17 +5,21 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::sync::Mutex;
+use std::io;
+use std::pin::Pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::NodeId;
-use tokio::io::BufReader;
+use tokio::io::{AsyncRead, BufReader, Join, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_rustls::TlsStream;
@@ -33,10 +37,20 @@ const ENTRY_BYTES: usize = 64;
 
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A link is dead after this many intervals without a frame. A paused process counts its pause as one interval.
+/// A link is dead after this many intervals without a byte. A paused process counts its pause as one interval.
 const SILENT_INTERVALS: u32 = 5;
 
-pub(super) type Socket = WebSocketStream<TlsStream<BufReader<TcpStream>>>;
+/// TLS asks for 4 KiB at a time. This buffer makes one system call serve many such reads.
+const SOCKET_BUFFER_BYTES: usize = 64 << 10;
+
+pub(super) type Socket = WebSocketStream<TlsStream<Transport>>;
+type Transport = Join<BufReader<Listening>, OwnedWriteHalf>;
+
+/// Notes that bytes arrive. On a slow network, one large message takes longer than a link may be silent.
+pub(super) struct Listening {
+    half: OwnedReadHalf,
+    heard: Arc<AtomicBool>,
+}
 
 /// The sending side of a connection, and its signals.
 #[derive(Default)]
@@ -47,7 +61,6 @@ pub(super) struct Link {
     work: Notify,
     closed: Notify,
     ping_due: AtomicBool,
-    heard: AtomicBool,
     /// The owner's inbox is full. Silence is then not the peer's fault.
     stalled: AtomicBool,
 }
@@ -57,6 +70,28 @@ struct Queue {
     /// Each with the time before which it must not leave.
     payloads: VecDeque<(Option<Instant>, Bytes)>,
     bytes: usize,
+}
+
+/// What TLS runs over.
+pub(super) fn transport(stream: TcpStream) -> io::Result<Transport> {
+    stream.set_nodelay(true)?;
+    let (half, writer) = stream.into_split();
+    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, Listening { half, heard: Arc::default() });
+    Ok(tokio::io::join(reader, writer))
+}
+
+impl AsyncRead for Listening {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut self.half).poll_read(context, buffer);
+        if read.is_ready() {
+            self.heard.store(true, Relaxed);
+        }
+        read
+    }
 }
 
 /// Limits and buffers of the WebSocket.
@@ -95,13 +130,15 @@ impl Link {
 
     /// Serves the connection until it ends, and returns the reason.
     pub(super) async fn run(&self, socket: Socket, from: NodeId, inbox: &mpsc::Sender<(NodeId, Bytes)>) -> String {
+        let (transport, _) = socket.get_ref().get_ref();
+        let heard = Arc::clone(&transport.reader().get_ref().heard);
         let (sink, stream) = socket.split();
         tokio::select! {
             biased;
             () = self.closed.notified() => "a newer connection replaced it".into(),
             Err(error) = self.write(sink) => error.to_string(),
             reason = self.read(stream, from, inbox) => reason,
-            () = self.watch() => "it answers no ping".into(),
+            () = self.watch(&heard) => "it answers no ping".into(),
         }
     }
 
@@ -151,20 +188,19 @@ impl Link {
                 }
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
                 Some(Ok(Message::Text(_) | Message::Frame(_))) => return "it sent a frame that is not binary".into(),
-                Some(Err(Error::Io(error))) if error.kind() == std::io::ErrorKind::UnexpectedEof => break,
+                Some(Err(Error::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => break,
                 Some(Err(error)) => return error.to_string(),
                 Some(Ok(Message::Close(_))) | None => break,
             }
-            self.heard.store(true, Relaxed);
         }
         "it closed the connection".into()
     }
 
-    async fn watch(&self) {
+    async fn watch(&self, heard: &AtomicBool) {
         let mut silent = 0;
         while silent < SILENT_INTERVALS {
             sleep(PING_INTERVAL).await;
-            silent = if self.heard.swap(false, Relaxed) || self.stalled.load(Relaxed) { 0 } else { silent + 1 };
+            silent = if heard.swap(false, Relaxed) || self.stalled.load(Relaxed) { 0 } else { silent + 1 };
             self.ping_due.store(true, Relaxed);
             self.work.notify_one();
         }

@@ -1,6 +1,7 @@
 //! What open links carry, drop and survive.
 
 use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::*;
@@ -108,6 +109,20 @@ async fn pings_end_a_dead_link_and_keep_an_idle_one() {
     let _dead = site.bare_link(&n1).await;
     until(|| !n1.info(N2).connected).await;
     assert!(Arc::ptr_eq(&before, &n1.peers.shared.table().link_to(n3).unwrap()));
+}
+
+#[tokio::test]
+async fn a_message_may_take_longer_than_a_link_may_be_silent() {
+    let site = Site::new();
+    let mut n1 = site.start(N1, 1);
+    let mut socket = site.bare_link(&n1).await;
+    // One binary frame with a mask of zeros, over seven seconds.
+    for byte in b"\x82\x88\0\0\0\0trickled" {
+        socket.get_mut().write_u8(*byte).await.unwrap();
+        socket.get_mut().flush().await.unwrap();
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    assert_eq!(n1.next().await, (N2, "trickled".into()));
 }
 
 #[tokio::test]
