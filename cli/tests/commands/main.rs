@@ -8,6 +8,7 @@ use quorumscope_core::rng::Rng;
 use serde_json::Value;
 
 mod clients;
+mod cluster;
 mod figures;
 mod sought;
 mod traces;
