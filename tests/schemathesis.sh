@@ -24,10 +24,15 @@ until [ -f "$QUORUMSCOPE_CLIENT" ]; do kill -0 "$cluster"; sleep 0.2; done
 "$program" kv set ready 1 --timeout 60s
 case $protocol in raft | paxos) "$program" admin transfer n1 ;; esac
 
+cat >schemathesis.toml <<'END'
+# HTTP servers ignore unknown headers.
+generation.allow-extra-parameters = false
 # A schema cannot say that Session and Request-Number go together, so some requests that fit it are refused.
+checks.positive_data_acceptance.enabled = false
+checks.negative_data_rejection.expected-statuses = ["4xx"]
+END
 python/bin/schemathesis run "http://127.0.0.1:$((port + 1))/openapi.json" \
     --header "Authorization: Bearer $(cat cluster/admin.token)" \
     --exclude-path-regex '^/(faults|raft/(members|transfer|commits))$' \
-    --checks all --exclude-checks positive_data_acceptance \
     --max-examples "${EXAMPLES:-200}" --seed 1
 "$program" admin status

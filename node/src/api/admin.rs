@@ -24,6 +24,9 @@ use crate::token::{Capability, Operation};
 /// How often a handler looks whether its change is complete.
 const POLL: Duration = Duration::from_millis(10);
 
+/// Copying a large state takes longer than a request may.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// The longest delay that a fault may add to a sync.
 const MAX_DISK_DELAY_MS: u64 = 60_000;
 
@@ -150,7 +153,8 @@ impl Api {
         self.require_crash_tolerant("backups")?;
         let busy = |_| Problem::busy("another backup is under way; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
-        let snapshot = self.in_time(self.context.node.backup()).await??;
+        let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
+        let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
         let protocol = self.context.config.cluster.protocol;
         let encode = move || body::guarded(crate::backup::encode(protocol, &snapshot), permit);
         let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;

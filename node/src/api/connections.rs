@@ -165,7 +165,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, api:
 
 async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<Api>, activity: Arc<Activity>) {
     // A silent connection gets no buffers: they are allocated behind the boxes.
-    if stream.set_nodelay(true).is_err() || stream.readable().await.is_err() {
+    if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
     }
     let Some(tls) = tls else { return Box::pin(converse(stream, &api, &activity)).await };

@@ -61,7 +61,10 @@ impl Cluster {
             // A loaded machine must not depose a leader.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
-            Daemon::init(&config).unwrap();
+            // The folder starts in the oldest format, so that a test can raise it.
+            let mut older = config.clone();
+            older.node.max_format = Some(1);
+            Daemon::init(&older).unwrap();
             cluster.configs.push(config);
         }
         for config in &cluster.configs {

@@ -163,6 +163,7 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
         client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
         json!(["n1", "n2"])
     );
+    assert_eq!(cluster.ask(1, "GET /raft/status", "").await.json["format"], 1);
     client.post("/raft/format", &upgrade).await.unwrap();
     until(async || (cluster.ask(1, "GET /raft/status", "").await.json["format"] == 2).then_some(())).await;
 
