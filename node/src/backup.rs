@@ -39,6 +39,15 @@ pub fn encode(protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
     bytes.into()
 }
 
+/// A short name for the content of a backup file.
+///
+/// # Errors
+/// As for [`decode`].
+pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
+    decode(bytes)?;
+    Ok(bytes.iter().rev().take(8).map(|byte| format!("{byte:02x}")).collect())
+}
+
 /// Reads the bytes of a backup file.
 ///
 /// # Errors

@@ -72,6 +72,8 @@ pub struct Cluster {
     /// The consensus protocol.
     #[serde(default)]
     pub protocol: ProtocolKind,
+    /// The name of the backup from which the cluster began, if it did.
+    pub backup: Option<String>,
     /// The nodes that this node dials, and the node itself.
     #[serde(rename = "member")]
     pub members: Vec<Member>,

@@ -47,6 +47,8 @@ pub struct Plan {
     pub hosts: Vec<String>,
     /// The emulated one-way delay between zones.
     pub latency: Option<Duration>,
+    /// The [name](crate::backup::name) of the backup from which the cluster begins.
+    pub backup: Option<String>,
 }
 
 /// Why keys cannot be made or read.
@@ -84,7 +86,7 @@ impl Default for Plan {
     /// Three Raft voters on the loopback address, from port 7100.
     fn default() -> Self {
         let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
-        Self { nodes: 3, observers: 0, zones: Vec::new(), protocol, port: 7100, hosts, latency: None }
+        Self { nodes: 3, observers: 0, zones: Vec::new(), protocol, port: 7100, hosts, latency: None, backup: None }
     }
 }
 
@@ -100,6 +102,8 @@ impl Plan {
             format!("{} hosts do not fit {total} nodes; name one host for all, or one for each", self.hosts.len())
         } else if !self.zones.iter().all(name) {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
+        } else if self.backup.is_some() && self.protocol.is_byzantine() {
+            "only a raft or paxos cluster begins from a backup; change --protocol".into()
         } else if self.latency.is_some() && self.zones.len() < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
@@ -120,7 +124,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     let id = crate::random_seed().map_err(|error| KeysError::Crypto(error.to_string()))?;
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
-    let mut cluster = Cluster { id, name, protocol: plan.protocol, members: Vec::new() };
+    let mut cluster = Cluster { id, name, protocol: plan.protocol, backup: plan.backup.clone(), members: Vec::new() };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
     let (mut keys, mut zones) = (Vec::new(), plan.zones.iter().cycle());
     for (number, host) in (1..=plan.nodes + plan.observers).zip(plan.hosts.iter().cycle()) {

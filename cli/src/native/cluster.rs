@@ -73,7 +73,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Only a new cluster is formatted. A node that lost its folder must not vote again under its old id.
-        keys::generate(dir, &arguments.shape.plan()).map_err(failure)?.iter().try_for_each(|file| format(file))?;
+        let files = keys::generate(dir, &arguments.shape.plan()?).map_err(failure)?;
+        files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()))?;
     }
     let files = keys::node_files(dir).map_err(failure)?;
     if files.is_empty() {
@@ -180,8 +181,13 @@ fn prepare(file: &Path) -> Result<NodeConfig, Failure> {
     Ok(config)
 }
 
-fn format(file: &Path) -> Result<(), Failure> {
-    let output = node(file)?.arg("--init").output().map_err(environment)?;
+fn format(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
+    let mut command = node(file)?;
+    match backup {
+        Some(backup) => command.arg("--restore").arg(backup),
+        None => command.arg("--init"),
+    };
+    let output = command.output().map_err(environment)?;
     if output.status.success() {
         return Ok(());
     }

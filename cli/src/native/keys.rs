@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use quorumscope_node::backup;
 use quorumscope_node::config::{ProtocolKind, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
@@ -87,15 +88,23 @@ pub struct Shape {
     /// Node K serves REST on this port + K, and peers on this port + 100 + K
     #[arg(long, default_value_t = 7100)]
     port: u16,
+    /// Begin with the state of this backup
+    #[arg(long, value_name = "FILE")]
+    pub backup: Option<PathBuf>,
 }
 
 impl Shape {
     /// The plan for this cluster on the loopback address.
-    pub fn plan(&self) -> Plan {
+    pub fn plan(&self) -> Result<Plan, Failure> {
         let Self { observers, latency, protocol, port, .. } = *self;
         // Four is the smallest cluster that tolerates one liar.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
-        Plan { nodes, observers, zones: self.zones.clone(), protocol, port, latency, ..Plan::default() }
+        let name = |file: &Path| {
+            let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
+            backup::name(&bytes).map_err(|error| Failure::input(format!("{}: {error}", file.display())))
+        };
+        let backup = self.backup.as_deref().map(name).transpose()?;
+        Ok(Plan { nodes, observers, zones: self.zones.clone(), protocol, port, latency, backup, ..Plan::default() })
     }
 }
 
@@ -104,8 +113,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let text = match &arguments.command {
         Command::Generate { dir, shape, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
-            let files = keys::generate(dir, &Plan { hosts, ..shape.plan() }).map_err(failure)?;
-            let starts: String = files.iter().map(|file| start(file)).collect();
+            let files = keys::generate(dir, &Plan { hosts, ..shape.plan()? }).map_err(failure)?;
+            let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
             format!(
                 "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
                  Copy each node's folder to its machine. Format its data folder once, then start it:\n{starts}",
@@ -119,7 +128,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 "Wrote {}. Copy it to its machine, start the node, and add it to the cluster:\n{}  \
                  quorumscope admin add {} --config {}\n",
                 folder.display(),
-                start(&file),
+                start(&file, None),
                 folder.file_name().unwrap_or_default().display(),
                 dir.join("client.toml").display()
             )
@@ -134,8 +143,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn start(file: &Path) -> String {
-    format!("  quorumscope node --config {0} --init && quorumscope node --config {0}\n", file.display())
+fn start(file: &Path, backup: Option<&Path>) -> String {
+    let first = backup.map_or("--init".into(), |backup| format!("--restore {}", backup.display()));
+    format!("  quorumscope node --config {0} {first} && quorumscope node --config {0}\n", file.display())
 }
 
 /// Gives an error its exit code.

@@ -15,7 +15,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::{Daemon, DaemonError, settings};
 use crate::backup;
-use crate::config::{NodeConfig, ProtocolKind};
+use crate::config::{NodeConfig, ProtocolKind, Role};
 use crate::disk::{DiskStore, Durable};
 use crate::store::StoreError;
 
@@ -37,8 +37,12 @@ impl Daemon {
     /// Formats the data folder of a node that has never run.
     ///
     /// # Errors
-    /// The folder holds a store, or cannot be written.
+    /// The folder holds a store or cannot be written, or the node has to begin from a backup.
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
+        let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
+        if config.cluster.backup.is_some() && !joins {
+            return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
+        }
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, None),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, None),
@@ -51,8 +55,13 @@ impl Daemon {
     /// Formats the data folder of a new cluster's node with the state and the sessions of a backup.
     ///
     /// # Errors
-    /// The backup is unreadable, the protocol is Byzantine, or as for [`Self::init`].
+    /// The backup is unreadable or not the one that the configuration names, or the folder cannot be formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), DaemonError> {
+        // Nodes that began from different states, or under the old cluster's id, would disagree without noticing.
+        if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
+            let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
+            return Err(DaemonError::input(advice));
+        }
         let (_, Snapshot { meta, data }) = backup::decode(backup).map_err(DaemonError::input)?;
         let index = LogIndex(meta.index.0.saturating_add(RESTORED_ABOVE));
         let meta = SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), ..meta };

@@ -77,8 +77,9 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, members } = cluster;
+    let Cluster { id, name, protocol, backup, members } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
+    text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
     for Member { id, peer, api, key, zone, role } in members {
         let zone = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
         text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\napi = \"{api}\"\n");
