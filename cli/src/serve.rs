@@ -10,9 +10,8 @@ use std::process::ExitCode;
 
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
 use quorumscope_core::types::{NodeId, Span};
-use quorumscope_core::wire::{Cluster, StoreKind};
-use quorumscope_node::config::{ConfigError, NodeConfig, Role};
-use quorumscope_node::{Host, HostError, HostSettings, NoEntropy, ROOM, random_token, unix_now_us};
+use quorumscope_node::config::{ConfigError, NodeConfig};
+use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, ROOM, random_token};
 use quorumscope_relay::{PEER_PATH, Relay, RelayError, RoomSettings, Settings, Tokens};
 
 use crate::native::told_to_stop;
@@ -128,7 +127,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     .await?;
     let address = reachable(relay.address());
     if let Some(config) = &watched {
-        relay.watch(ROOM, cluster_of(config));
+        relay.watch(ROOM, Daemon::describe(config));
         announce(address, &tokens, &format!("Watching the nodes that connect to ws://{address}{PEER_PATH}."));
         return Ok(relay.run(told_to_stop()).await?);
     }
@@ -155,22 +154,6 @@ fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
         Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
         Ok(_) => Err(ServeError::NoToken(format!("{}: a token has 16 to 128 characters", file.display()))),
         Err(error) => Err(ServeError::NoToken(format!("{}: {error}", file.display()))),
-    }
-}
-
-fn cluster_of(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
-    let mut nodes: Vec<NodeId> = cluster.members.iter().map(|member| member.id).collect();
-    nodes.sort_unstable();
-    Cluster {
-        id: cluster.id,
-        name: cluster.name.clone(),
-        protocol: cluster.protocol.name().into(),
-        nodes,
-        voters: cluster.with_role(Role::Voter),
-        clients: Vec::new(),
-        epoch_unix_us: unix_now_us(),
-        abilities: Vec::new(),
-        store: StoreKind::Disk,
     }
 }
 

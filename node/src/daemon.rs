@@ -15,11 +15,12 @@ use quorumscope_core::protocols::raft::{AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::storage::DiskImage;
+use quorumscope_core::wire::{Cluster, StoreKind};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::clock::Clock;
+use crate::clock::{Clock, unix_now_us};
 use crate::config::{NodeConfig, ProtocolKind, Role};
 use crate::disk::DiskStore;
 use crate::entropy::{NoEntropy, random_seed};
@@ -169,6 +170,24 @@ impl Daemon {
             api::serve(listener, context).await.map_or_else(|error| error.to_string(), |()| "the API ended".into())
         });
         Ok(Self { node, api, tasks })
+    }
+
+    /// Describes the node's cluster to a relay that watches it. The relay's time starts now.
+    #[must_use]
+    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
+        let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
+        nodes.sort_unstable();
+        Cluster {
+            id: cluster.id,
+            name: cluster.name.clone(),
+            protocol: cluster.protocol.name().into(),
+            nodes,
+            voters: cluster.with_role(Role::Voter),
+            clients: Vec::new(),
+            epoch_unix_us: unix_now_us(),
+            abilities: Vec::new(),
+            store: StoreKind::Disk,
+        }
     }
 
     /// The node, for requests from this process.

@@ -19,7 +19,7 @@ use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outc
 use quorumscope_core::protocols::raft::Log;
 use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable};
 use quorumscope_core::snapshot::{Base, Snapshot};
-use quorumscope_core::storage::DiskImage;
+use quorumscope_core::storage::{DiskImage, Format};
 use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Ticket, Time, Wall};
 
 use crate::clock::Clock;
@@ -72,8 +72,8 @@ pub(crate) struct Executor<P: Recordable> {
     status: NodeStatus,
     /// Why the node has stopped.
     broken: Option<String>,
-    /// Whether it started with a store that was never formatted, or was lost.
-    new_disk: bool,
+    /// `None` if its store was never formatted, or was lost.
+    format: Option<Arc<Format>>,
     /// Reading of the machine's clock at the last step.
     real: Mono,
     /// How far the node's own clock was moved ahead of it, by hand.
@@ -121,7 +121,7 @@ impl<P: Recordable> Executor<P> {
             waiting: VecDeque::new(),
             status: NodeStatus::default(),
             broken: None,
-            new_disk: image.format.is_none(),
+            format: image.format.clone(),
             real: now.mono,
             ahead: Span(0),
             watched: false,
@@ -135,7 +135,7 @@ impl<P: Recordable> Executor<P> {
         };
         executor.set_watched(watched);
         let (incarnation, mono) = (image.incarnation, now.mono);
-        let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: executor.new_disk };
+        let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
         let first = executor.record(None, body);
         if executor.snapshot.is_some() {
             executor.restore(first);
@@ -358,7 +358,7 @@ impl<P: Recordable> Executor<P> {
             log: self.log.iter().filter(|entry| entry.index > base.index).cloned().collect(),
             base,
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()),
-            new_disk: self.new_disk,
+            new_disk: self.format.is_none(),
         };
         let first = self.record(None, Body::NodeState(Box::new(state)));
         self.record(Some(first), Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
@@ -406,10 +406,11 @@ impl<P: Recordable> Executor<P> {
         self.snapshot.as_ref()
     }
 
-    /// What its store holds once all writes are durable, without the store's identity.
+    /// What its store holds once all writes are durable.
     pub(crate) fn image(&self) -> DiskImage<P::Hard> {
         let (hard, log) = (self.hard.clone(), self.log.iter().cloned().collect());
-        DiskImage { hard, log, base: self.log.base(), snapshot: self.snapshot.clone(), ..DiskImage::empty() }
+        let (format, snapshot) = (self.format.clone(), self.snapshot.clone());
+        DiskImage { format, incarnation: self.incarnation, hard, log, base: self.log.base(), snapshot }
     }
 
     /// The voter with most of a leader's log, which takes over when the leader stops.

@@ -109,10 +109,10 @@ impl Host {
         answer.await.ok().flatten()
     }
 
-    /// Ends host and nodes.
+    /// Ends host and nodes, and releases their stores.
     pub async fn stop(mut self) {
-        self.task.abort();
-        // Cancelled, which is what was asked for.
+        self.questions = mpsc::channel(1).0;
+        // The task ends when its questions do.
         let _ = (&mut self.task).await;
     }
 }
@@ -206,9 +206,10 @@ impl Owner {
             tokio::select! {
                 event = self.link.events.recv() => match event {
                     Some(event) => self.on_link(event).await,
-                    None => return,
+                    None => break,
                 },
-                Some((node, answer)) = asked.recv() => {
+                question = asked.recv() => {
+                    let Some((node, answer)) = question else { break };
                     let report = match self.nodes.get(&node).map(|owned| &owned.state) {
                         Some(Lifecycle::Running { node, .. }) => node.report().await,
                         Some(Lifecycle::Down | Lifecycle::Ending { .. }) | None => None,
@@ -219,6 +220,12 @@ impl Owner {
                 () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
             }
             self.publish();
+        }
+        for Owned { store, state } in std::mem::take(&mut self.nodes).into_values() {
+            store.release();
+            if let Lifecycle::Running { node, .. } = state {
+                node.kill().await;
+            }
         }
     }
 

@@ -61,8 +61,8 @@ pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers,
 pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
     let set = |text, test, latency| button("", text, test, None, Command::Disk { node, latency }, on);
     html! {
-        <details data-testid="disk-faults">
-            <summary>{ act::DISK }</summary>
+        <details>
+            <summary data-testid="disk-faults">{ act::DISK }</summary>
             <div class="actions">
                 { set(act::DISK_SLOW, "disk-slow", (Span::from_millis(100), Span::from_millis(100))) }
                 { set(act::DISK_HANG, "disk-hang", (HANGS, HANGS)) }

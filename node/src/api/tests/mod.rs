@@ -3,6 +3,7 @@
 mod attempts;
 mod limits;
 mod operations;
+mod recovery;
 mod telemetry;
 
 use std::net::SocketAddr;

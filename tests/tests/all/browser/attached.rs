@@ -64,6 +64,22 @@ fn native_nodes_are_at_hand_on_a_phone_in_the_light() {
 }
 
 #[test]
+fn a_live_leader_whose_disk_hangs_is_replaced() {
+    browse(Look::WIDE, async |page, server| {
+        page.open(&server.live).await;
+        let old = page.until("a leader", |seen| seen.leader().is_some()).await.leader().expect("it was seen").clone();
+        page.click_node(&old.id).await;
+        page.click("disk-faults").await;
+        page.click("disk-hang").await;
+        propose(page, "city", "Delft").await;
+        other_leader(page, &old.id).await;
+        page.screenshot("wide-dark-live-disk-hangs").await;
+        page.click("disk-normal").await;
+        page.until("the entry is committed on all", |seen| seen.committed("city = Delft") >= 3).await;
+    });
+}
+
+#[test]
 fn a_wrong_token_is_refused_in_one_line() {
     browse(Look::WIDE, async |page, server| {
         let (address, _) = server.live.split_once("&token=").expect("the printed address holds a token");

@@ -37,6 +37,11 @@ pub struct Hub {
 
 impl Hub {
     pub async fn start() -> Self {
+        Self::watching(None).await
+    }
+
+    /// A relay whose room shows this cluster of daemons, if there is one.
+    pub async fn watching(cluster: Option<Cluster>) -> Self {
         let settings = Settings {
             listen: "127.0.0.1:0".parse().unwrap(),
             page: None,
@@ -45,6 +50,7 @@ impl Hub {
         };
         let relay = Relay::bind(settings).await.unwrap();
         let address = relay.address();
+        cluster.into_iter().for_each(|cluster| relay.watch(ROOM, cluster));
         let (stop, stopped) = oneshot::channel::<()>();
         let running = tokio::spawn(async move {
             relay.run(async { drop(stopped.await) }).await.unwrap();
@@ -71,7 +77,11 @@ impl Hub {
 
     /// So many voters, and so many nodes that belong to nothing yet.
     pub fn host_with(&self, nodes: u32, spares: u32) -> Host {
-        let settings = HostSettings {
+        Host::start(self.settings(nodes, spares)).unwrap()
+    }
+
+    pub fn settings(&self, nodes: u32, spares: u32) -> HostSettings {
+        HostSettings {
             name: "test".into(),
             config: Config::new((1..=nodes).map(NodeId).collect(), AllOn),
             spares,
@@ -80,8 +90,7 @@ impl Hub {
             room: ROOM.into(),
             node_token: tokens().node,
             host_token: tokens().host,
-        };
-        Host::start(settings).unwrap()
+        }
     }
 }
 

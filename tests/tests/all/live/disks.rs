@@ -1,0 +1,80 @@
+//! The page's cluster on real disks, and daemons that the page watches.
+
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::record::{Body, Command};
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::wire::Code;
+use quorumscope_lab::sim::HANGS;
+use quorumscope_lab::view::Liveness;
+use quorumscope_node::config::NodeConfig;
+use quorumscope_node::keys::{self, Plan};
+use quorumscope_node::{Daemon, Host, HostSettings};
+
+use super::harness::{Hub, Watcher, tokens, within};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_with_a_data_folder_outlives_its_process() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |hub: &Hub, nodes| Host::start(HostSettings { data: Some(folder.path().into()), ..hub.settings(nodes, 0) });
+    let hub = Hub::start().await;
+    let host = start(&hub, 3).unwrap();
+    let mut watcher = Watcher::controller(&hub).await;
+    let leader = watcher.elect().await;
+    watcher.set("kept").await;
+    // A crash frees the folder although a write hangs.
+    watcher.command(Command::Disk { node: leader, latency: (HANGS, HANGS) }).await.unwrap();
+    watcher.command(Command::Snapshot(leader)).await.unwrap();
+    watcher.command(Command::Crash(leader)).await.unwrap();
+    watcher.command(Command::Disk { node: leader, latency: (Span(0), Span(0)) }).await.unwrap();
+    watcher.command(Command::Restart(leader)).await.unwrap();
+    host.stop().await;
+    hub.stop().await;
+
+    let hub = Hub::start().await;
+    assert!(start(&hub, 5).unwrap_err().to_string().contains("--nodes 3 --spares 0"));
+    let host = start(&hub, 3).unwrap();
+    let mut watcher = Watcher::controller(&hub).await;
+    let leader = watcher.elect().await;
+    watcher.until("the log is applied", |view| view.nodes[&leader].status.applied.0 > 3).await;
+    assert_eq!(host.report(leader).await.unwrap().machine.get("x"), Some("kept"));
+    host.stop().await;
+    hub.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_page_watches_daemons_and_cannot_command_them() {
+    let folder = tempfile::tempdir().unwrap();
+    // Linux and macOS draw no port this low, and no other test uses these.
+    let files = keys::generate(folder.path(), &Plan { port: 11_400, ..Plan::default() }).unwrap();
+    let configs: Vec<_> = files.iter().map(|file| NodeConfig::load_with(file, []).unwrap()).collect();
+    let hub = Hub::watching(Some(Daemon::describe(&configs[0]))).await;
+    std::fs::write(folder.path().join("relay.token"), tokens().node).unwrap();
+    let mut daemons = Vec::new();
+    for mut config in configs {
+        (config.relay.url, config.relay.token_file) = (Some(hub.peer()), Some(folder.path().join("relay.token")));
+        config.node.segment_bytes = Some(1 << 20);
+        Daemon::init(&config).unwrap();
+        daemons.push(Daemon::start(config).await.unwrap());
+    }
+    let mut watcher = Watcher::controller(&hub).await;
+    let set = Operation::Set { key: "x".into(), value: "1".into() };
+    let done = within("a write", async {
+        loop {
+            for daemon in &daemons {
+                if let Ok(done) = daemon.node().execute(set.clone(), None).await {
+                    return done;
+                }
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    watcher.elect().await;
+    let holds = |node: &quorumscope_lab::view::NodeView| node.status.applied >= done.index && node.durable >= done.index;
+    watcher.until("all hold the write", |view| view.nodes.values().all(holds)).await;
+    watcher.until_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
+    assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, Code::NoHost);
+    daemons.remove(0).stop().await;
+    watcher.until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Crashed).await;
+    hub.stop().await;
+}
