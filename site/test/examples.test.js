@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import test, { after } from "node:test";
 import { launch, newTab, serve, tool } from "../../package/element/test/harness.mjs";
 import { methods } from "../generated.js";
@@ -36,7 +36,7 @@ function quorumscope(line) {
 }
 
 function programExists(line) {
-  const tested = line.match(/^cargo test .*-p quorumscope-(\w+)/)?.[1];
+  const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p quorumscope-(\w+)/)?.[1];
   if (tested) return existsSync(join(root, tested));
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
@@ -51,6 +51,21 @@ function shell({ code }) {
     if (own) quorumscope(own[1]);
     else assert.ok(programExists(line), `no program is known for: ${line}`);
   }
+}
+
+/** Runs the commands of a page about real nodes in one shell. A command that ends in `&` is awaited until it serves. */
+function session(path, examples) {
+  const serve = `serve() {
+    "$@" >"$((++n)).out" 2>&1 &
+    until grep -qs 'Try,\\|"started"' "$n.out"; do kill -0 $! || { cat "$n.out"; exit 1; }; sleep 0.1; done
+  }`;
+  const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail "));
+  const script = ["set -ex", "trap 'kill $(jobs -p); wait' EXIT", serve, ...commands].join("\n");
+  const folder = join(cwd, path);
+  mkdirSync(folder, { recursive: true });
+  const env = { ...process.env, PATH: `${dirname(binary)}:${process.env.PATH}` };
+  const { status, stdout, stderr } = spawnSync("bash", ["-c", script], { cwd: folder, env, timeout: 180_000 });
+  assert.equal(status, 0, `${stdout}${stderr}`);
 }
 
 async function inBrowser(html, script = "") {
@@ -89,6 +104,7 @@ for (const path of documents()) {
   const examples = blocks(read(path)).filter((block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block));
   if (examples.length === 0) continue;
   test(`the examples of ${path} work`, async () => {
+    if (examples[0].code.startsWith("quorumscope cluster")) return session(path, examples);
     for (const example of examples) {
       assert.ok(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`);
       await RUNNERS[example.language](example);
