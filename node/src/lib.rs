@@ -37,6 +37,7 @@ mod observed;
 pub mod peers;
 mod propose;
 mod protocols;
+mod secret;
 mod signatures;
 mod store;
 pub mod telemetry;
