@@ -11,7 +11,7 @@ use quorumscope_core::storage::{Gap, Write};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 
 use super::*;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFaults};
 use crate::propose::{Placed, ProposeError};
 use crate::store::MemoryStore;
 
@@ -136,6 +136,23 @@ async fn a_node_that_stops_leaves_nothing_unwritten_and_starts_again_with_all_of
     };
     assert_eq!((placed.index, placed.term), (LogIndex(5), Term(2)));
     again.kill().await;
+}
+
+#[tokio::test]
+async fn a_full_disk_refuses_sets_takes_deletes_and_compacts_the_log() {
+    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let node = start(1, &store, &Heard::default());
+    opened(&node).await;
+    store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
+    let set = Operation::Set { key: "x".into(), value: "1".into() };
+    assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
+    node.execute(Operation::Delete { key: "x".into() }, None).await.expect("a delete frees space");
+    let compacted = async {
+        while store.image().snapshot.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
 }
 
 /// A store that takes this many writes and then fails, once it is told to go on.

@@ -78,6 +78,8 @@ pub(super) struct Work {
     pub(super) backup: Arc<()>,
     /// Its encoded image, while a damaged peer fetches it.
     pub(super) image: Option<(Mono, Bytes)>,
+    /// When a full disk may cause the next snapshot.
+    pub(super) next_relief: Mono,
     next_sweep: Mono,
     format: u8,
 }

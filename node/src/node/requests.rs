@@ -28,6 +28,9 @@ pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 /// A Byzantine node sends a request to all replicas when it has waited this long, and repeats that at this interval.
 const REPEAT_AFTER: Span = Span::from_millis(500);
 
+/// A node that is full makes a snapshot this often, if it has applied anything.
+const RELIEF_EVERY: Span = Span::from_secs(10);
+
 /// A bundle or a run of commits takes no more commands beyond this many bytes.
 const RUN_BYTES: usize = 1 << 20;
 
@@ -74,8 +77,7 @@ impl<P: Native> EventLoop<P> {
     fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
         let adds = matches!(operation, Operation::Set { .. } | Operation::SetFor { .. });
-        let is_full = || !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into();
-        let full = (adds && is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
+        let full = (adds && self.is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
         match self.refusal().or(full) {
             Some(why) => {
                 self.monitor.counters.rejected += 1;
@@ -136,9 +138,14 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Forgets old requests, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
+    /// Forgets old requests, frees a full disk, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
+        // Only a snapshot frees the log, and shows that deletes have shrunk the state.
+        if self.is_full() && now >= self.work.next_relief {
+            self.work.next_relief = now + RELIEF_EVERY;
+            self.executor.on_snapshot_asked();
+        }
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.len()) < now);
         if self.signer.is_some() {
             let late = self.gateway.repeat(now, REPEAT_AFTER);
@@ -200,6 +207,10 @@ impl<P: Native> EventLoop<P> {
                 drop(answer.send(Arc::new(Snapshot { meta, data: made.data })));
             }
         });
+    }
+
+    fn is_full(&self) -> bool {
+        !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
     }
 
     fn snapshot_bytes(&self) -> u64 {
