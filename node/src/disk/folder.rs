@@ -2,10 +2,11 @@
 //!
 //! The power-cut test runs the same store on a simulated folder.
 
+use std::cell::RefCell;
 use std::fs::{self, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The unit of a write. A power cut may keep, lose or spoil each unsynced block.
 pub(super) const BLOCK: usize = 4096;
@@ -66,7 +67,10 @@ impl Folder for RealFolder {
 
     fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {
         let mut options = fs::File::options();
-        Ok(Box::new(options.read(true).write(true).create(create).mode(0o600).open(self.0.join(name))?))
+        let path = self.0.join(name);
+        let file = options.read(true).write(true).create(create).mode(0o600).open(&path)?;
+        let direct = if name.starts_with(super::LOG) { open_direct(&path) } else { None };
+        Ok(Box::new(RealFile { file, direct, buffer: RefCell::default() }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -96,20 +100,60 @@ impl Drop for Locked {
     }
 }
 
-impl File for fs::File {
+/// A direct write copies at most this much at once.
+const DIRECT_BYTES: usize = 1 << 20;
+
+struct RealFile {
+    file: fs::File,
+    /// The same file without the page cache. Only a start reads the log, so caching it would waste memory and time.
+    direct: Option<fs::File>,
+    buffer: RefCell<Vec<u8>>,
+}
+
+#[cfg(target_os = "linux")]
+fn open_direct(path: &Path) -> Option<fs::File> {
+    fs::File::options().write(true).custom_flags(rustix::fs::OFlags::DIRECT.bits().cast_signed()).open(path).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn open_direct(_: &Path) -> Option<fs::File> {
+    None
+}
+
+impl RealFile {
+    /// Direct writes need memory that starts on a block.
+    fn write_direct(&self, direct: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut buffer = self.buffer.borrow_mut();
+        bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)).try_for_each(|(piece, offset)| {
+            buffer.clear();
+            buffer.reserve(piece.len() + BLOCK);
+            let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+            buffer.resize(start, 0);
+            buffer.extend_from_slice(piece);
+            direct.write_all_at(&buffer[start..], offset)
+        })
+    }
+}
+
+impl File for RealFile {
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.read_exact_at(buffer, offset)
+        self.file.read_exact_at(buffer, offset)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.write_all_at(bytes, offset)
+        match self.direct.as_ref().map(|direct| self.write_direct(direct, offset, bytes)) {
+            // This file system needs another alignment.
+            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.write_all_at(bytes, offset),
+            Some(written) => written,
+            None => self.file.write_all_at(bytes, offset),
+        }
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
-        Ok(rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, length)?)
+        Ok(rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, length)?)
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.sync_data()
+        self.file.sync_data()
     }
 }
