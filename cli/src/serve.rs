@@ -116,8 +116,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let page = find_page(arguments.page.as_deref())?;
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
     let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
-    let tokens =
-        Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
+    let tokens = Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
     let relay = Relay::bind(Settings {
         listen: arguments.listen,
         page: Some(page),

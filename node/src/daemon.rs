@@ -115,7 +115,8 @@ impl Daemon {
             }
             ProtocolKind::HotStuff => {
                 let (settings, keys) = settings::hotstuff(&config)?;
-                Self::run::<Epochs<hotstuff::HotStuff<AllOn>>>(settings, open(&config)?, Some(keys), config, hooks).await
+                Self::run::<Epochs<hotstuff::HotStuff<AllOn>>>(settings, open(&config)?, Some(keys), config, hooks)
+                    .await
             }
             ProtocolKind::Hybrid => {
                 let (settings, keys) = settings::hybrid(&config)?;

@@ -178,7 +178,8 @@ impl Gateway {
             self.bytes -= command.len();
             if !caller.is_closed() {
                 answered.push_back(false);
-                let (number, low) = (RequestNumber(*acknowledged + answered.len() as u64), RequestNumber(*acknowledged));
+                let (number, low) =
+                    (RequestNumber(*acknowledged + answered.len() as u64), RequestNumber(*acknowledged));
                 let proposal = Proposal::operation(*client, number, *opened, low, command.clone());
                 self.submit(since, proposal, Wish::Anonymous(command, caller));
             }
@@ -232,7 +233,8 @@ impl Gateway {
     ) -> Finished {
         self.bytes -= proposal.map_or(0, |proposal| proposal.payload.len());
         // The refusal of one attempt says nothing about an earlier one.
-        let unsure = |error: ProposeError| if repeated.is_some() && error.is_refusal() { ProposeError::TimedOut } else { error };
+        let unsure =
+            |error: ProposeError| if repeated.is_some() && error.is_refusal() { ProposeError::TimedOut } else { error };
         let finished = match (&wish, &result) {
             (Wish::Read(_), Ok(_)) => Finished::Read,
             (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Ok(placed)) => {
@@ -324,7 +326,9 @@ fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeErr
         Some(SessionAnswer::NoSession) => Err(ProposeError::NoSession),
         Some(SessionAnswer::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
         Some(SessionAnswer::NotHere) => Err(ProposeError::NotLeader { leader: None }),
-        Some(SessionAnswer::Forgotten | SessionAnswer::Opened(_) | SessionAnswer::Closed | SessionAnswer::Malformed)
+        Some(
+            SessionAnswer::Forgotten | SessionAnswer::Opened(_) | SessionAnswer::Closed | SessionAnswer::Malformed,
+        )
         | None => Err(ProposeError::Forgotten),
     }
 }

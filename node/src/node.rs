@@ -141,7 +141,8 @@ impl Node {
         let Extras { mut hooks, peers, keys, tracing, voters, patience } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let signer = keys.as_ref().map(|keys| (cluster, keys.own.clone()));
-        let mut executor = Executor::<P>::start(&config, node, image, seed, clock, keys, relay.is_some() && peers.is_none());
+        let mut executor =
+            Executor::<P>::start(&config, node, image, seed, clock, keys, relay.is_some() && peers.is_none());
         if let Some(why) = other_members(image, &voters) {
             tracing::warn!("{why}");
             executor.tell(&why);

@@ -91,9 +91,11 @@ pub(crate) fn placed(outcome: Outcome, term_at: impl Fn(LogIndex) -> Option<Term
         Outcome::Applied { index, result } | Outcome::Read { index, result, .. } => {
             Ok(Placed { index, term: term_at(index).unwrap_or_default(), result: Some(result) })
         }
-        Outcome::Replied(reply) => {
-            Ok(Placed { index: reply.index, term: term_at(reply.index).unwrap_or(reply.view), result: Some(reply.result) })
-        }
+        Outcome::Replied(reply) => Ok(Placed {
+            index: reply.index,
+            term: term_at(reply.index).unwrap_or(reply.view),
+            result: Some(reply.result),
+        }),
         Outcome::Accepted { index, term } => Ok(Placed { index, term, result: None }),
         Outcome::NotLeader { leader } => Err(ProposeError::NotLeader { leader }),
         Outcome::Overloaded => Err(ProposeError::Overloaded),

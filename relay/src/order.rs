@@ -36,7 +36,12 @@ pub(crate) struct Order {
 
 impl Order {
     /// Takes a node's next items, and returns those of all nodes that may enter the stream now.
-    pub(crate) fn take(&mut self, node: NodeId, items: impl Iterator<Item = Item>, now: Instant) -> Vec<(NodeId, Item)> {
+    pub(crate) fn take(
+        &mut self,
+        node: NodeId,
+        items: impl Iterator<Item = Item>,
+        now: Instant,
+    ) -> Vec<(NodeId, Item)> {
         self.held.entry(node).or_default().extend(items.map(|item| (now, item)));
         let mut ready = Vec::new();
         loop {

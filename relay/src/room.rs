@@ -352,9 +352,9 @@ impl State {
     /// Takes a member's records into the stream.
     fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
         let is_own = |record: &Record| match role {
-                Role::Node(node) => record.id.origin == node && record.node == Some(node),
-                Role::Host => record.id.origin == NodeId(0),
-                Role::Observer | Role::Controller => false,
+            Role::Node(node) => record.id.origin == node && record.node == Some(node),
+            Role::Host => record.id.origin == NodeId(0),
+            Role::Observer | Role::Controller => false,
         };
         if !records.records.iter().all(is_own) {
             return Err(Code::NotAllowed.with("records of others may not be published"));

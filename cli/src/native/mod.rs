@@ -3,8 +3,8 @@
 mod admin;
 mod cluster;
 mod keys;
-mod node;
 mod kv;
+mod node;
 
 use std::process::ExitCode;
 

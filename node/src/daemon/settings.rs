@@ -191,6 +191,7 @@ pub(super) fn relay(config: &NodeConfig) -> Result<Option<Address>, DaemonError>
     let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
     let unreadable = |error| DaemonError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
     let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
-    let hello = Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
+    let hello =
+        Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
     Ok(Some(Address { url: url.clone(), hello }))
 }

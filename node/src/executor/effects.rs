@@ -31,7 +31,10 @@ impl<P: Recordable> Executor<P> {
             }
             self.protocol.step(now, next, &mut effects);
             let reported = self.execute(first, &mut effects);
-            input = reported.or_else(|| self.expiry_news()).or_else(|| self.new_convictions()).or_else(|| self.projected.take());
+            input = reported
+                .or_else(|| self.expiry_news())
+                .or_else(|| self.new_convictions())
+                .or_else(|| self.projected.take());
         }
         effects.drain();
         self.effects = effects;

@@ -113,9 +113,7 @@ impl Owner {
 
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match owned(&mut self.nodes, node)?.state {
-            Lifecycle::Down => {
-                self.start(node).map_err(|error| Code::WrongState.with(error.to_string()))
-            }
+            Lifecycle::Down => self.start(node).map_err(|error| Code::WrongState.with(error.to_string())),
             Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
             Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
         }

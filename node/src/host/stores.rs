@@ -38,11 +38,7 @@ pub(super) struct Opened {
 }
 
 /// Finds or makes the cluster's id and its nodes' stores.
-pub(super) fn prepare(
-    data: Option<&Path>,
-    nodes: &[NodeId],
-    voters: &[NodeId],
-) -> Result<(u64, Vec<Kept>), HostError> {
+pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<Kept>), HostError> {
     let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
     let file = data.map(|data| data.join(CLUSTER_FILE));
     let unusable = |problem: String| HostError::Data(data.unwrap_or(Path::new("")).into(), problem);
@@ -55,7 +51,9 @@ pub(super) fn prepare(
         Some(Some((id, kept))) if kept == shape => u64::from_str_radix(id, 16).unwrap_or_default(),
         Some(kept) => {
             let kept = kept.unwrap_or_default().1;
-            return Err(unusable(format!("it holds another cluster; start that with {kept}, or choose an empty folder")));
+            return Err(unusable(format!(
+                "it holds another cluster; start that with {kept}, or choose an empty folder"
+            )));
         }
     };
     let mut stores = Vec::new();

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::relay::Relay;
 use crate::clock::Clock;
+use crate::disk::Disk;
 use crate::executor::{Executor, FinishedSnapshot};
 use crate::gateway::Gateway;
 use crate::handle::{Control, FORMAT_KEY};
@@ -26,7 +27,6 @@ use crate::monitor::Monitor;
 use crate::peers::Peers;
 use crate::propose::ProposeError;
 use crate::protocols::Native;
-use crate::disk::Disk;
 use crate::store::StoreError;
 use crate::writer::{Writer, Written};
 
@@ -214,7 +214,8 @@ impl<P: Native> EventLoop<P> {
             self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
         }
         let applied = self.executor.applied();
-        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0 {
+        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0
+        {
             let level = self.executor.values().get(FORMAT_KEY).and_then(|level| level.parse().ok()).unwrap_or(1);
             if std::mem::replace(&mut self.work.format, level) < level && level > 1 {
                 self.writer.set_format(level);

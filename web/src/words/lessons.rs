@@ -72,8 +72,7 @@ pub mod lesson {
     /// Over a run that is not seen yet.
     pub const COMPUTING: &str = "Not there yet";
     /// A live cluster.
-    pub const LIVE_TEXT: &str =
-        "These are native nodes. The page shows the records that they send to the relay.";
+    pub const LIVE_TEXT: &str = "These are native nodes. The page shows the records that they send to the relay.";
     /// What to try with it.
     pub const LIVE_TRIES: [&str; 3] = [
         "Select the leader and crash it. Once their timers have run out, the others elect the next.",

@@ -15,7 +15,8 @@ use super::harness::{Hub, Watcher, tokens, within};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_with_a_data_folder_outlives_its_process() {
     let folder = tempfile::tempdir().unwrap();
-    let start = |hub: &Hub, nodes| Host::start(HostSettings { data: Some(folder.path().into()), ..hub.settings(nodes, 0) });
+    let start =
+        |hub: &Hub, nodes| Host::start(HostSettings { data: Some(folder.path().into()), ..hub.settings(nodes, 0) });
     let hub = Hub::start().await;
     let host = start(&hub, 3).unwrap();
     let mut watcher = Watcher::controller(&hub).await;
@@ -70,7 +71,8 @@ async fn the_page_watches_daemons_and_cannot_command_them() {
     })
     .await;
     watcher.elect().await;
-    let holds = |node: &quorumscope_lab::view::NodeView| node.status.applied >= done.index && node.durable >= done.index;
+    let holds =
+        |node: &quorumscope_lab::view::NodeView| node.status.applied >= done.index && node.durable >= done.index;
     watcher.until("all hold the write", |view| view.nodes.values().all(holds)).await;
     watcher.until_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
     assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, Code::NoHost);
