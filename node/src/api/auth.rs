@@ -13,7 +13,6 @@ use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
 use super::problem::Problem;
-use super::route::header;
 use super::{Api, kv};
 use crate::clock::unix_now_us;
 use crate::config::{NodeConfig, Signer};
@@ -113,8 +112,8 @@ impl<'a> Signed<'a> {
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
-    pub(super) fn verify_opening(&self, head: &Parts) -> Result<(), Problem> {
-        let recent = header(head, "signed-at")?.filter(|at: &u64| at.abs_diff(now_s()) <= SIGNED_AT_TOLERANCE_S);
+    pub(super) fn verify_opening(&self, signed_at: Option<u64>) -> Result<(), Problem> {
+        let recent = signed_at.filter(|at| at.abs_diff(now_s()) <= SIGNED_AT_TOLERANCE_S);
         let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
         self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))
     }
