@@ -10,6 +10,7 @@ program=$1 protocol=${2:-raft} port=${PORT:-7700} work=$(mktemp -d)
 program=$(cd "$(dirname "$program")" && pwd)/$(basename "$program")
 cluster=
 trap '[ -z "$cluster" ] || { kill "$cluster"; wait "$cluster" || true; }; rm -rf "$work"' EXIT
+trap 'exit 1' INT TERM
 cd "$work"
 
 python3 -m venv python
