@@ -199,14 +199,18 @@ impl Cluster {
         (reply.status == 200).then(|| reply.json())
     }
 
-    /// How often a node's log holds this text.
-    pub fn logged(&self, node: u16, text: &str) -> usize {
-        std::fs::read_to_string(self.site.log(node)).expect("the node has a log").matches(text).count()
+    /// All that a node has printed, over all its starts.
+    pub fn log(&self, node: u16) -> String {
+        std::fs::read_to_string(self.site.log(node)).expect("the node has a log")
     }
 
     /// Whether a node is ready and has applied `index`.
+    ///
+    /// Under PBFT and the hybrid only the index counts. A replica that started a view change alone applies what the
+    /// others commit, but it knows no primary and is not ready until they change their view too.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
-        self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200)
+        let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
+        (matches!(self.plan.protocol.as_str(), "pbft" | "hybrid") || is_ready())
             && self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
     }
 

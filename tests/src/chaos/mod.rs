@@ -127,8 +127,7 @@ pub fn run(settings: &Settings<'_>) -> Report {
     let index = cluster.set("end", "of the run");
     cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &written));
     cluster.assert_alive();
-    let logged = |text| cluster.nodes().into_iter().map(|node| cluster.logged(node, text)).sum();
-    (report.snapshots_made, report.snapshots_installed) = (logged("made a snapshot"), logged("restored a snapshot"));
+    cluster.nodes().into_iter().for_each(|node| report.count_snapshots(&cluster.log(node)));
     Report { unique_keys: written.len(), length: start.elapsed(), ..report }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use super::Fault;
 use crate::percentile;
 
@@ -37,6 +39,21 @@ pub(super) struct Times {
     pub(super) pauses: Vec<Duration>,
     /// From the start of a process until it is ready and has caught up.
     pub(super) recoveries: Vec<Duration>,
+}
+
+impl Report {
+    /// Counts from a node's log. A restored snapshot came from a peer if it lies beyond what the node started with.
+    pub(super) fn count_snapshots(&mut self, log: &str) {
+        let mut on_disk = None;
+        for line in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
+            match line["message"].as_str() {
+                Some("started") => on_disk = line["last_index"].as_u64(),
+                Some("made a snapshot") => self.snapshots_made += 1,
+                Some("restored a snapshot") if line["index"].as_u64() > on_disk => self.snapshots_installed += 1,
+                _ => {}
+            }
+        }
+    }
 }
 
 impl fmt::Display for Times {

@@ -97,6 +97,7 @@ fn table(title: &str, columns: &str) {
 
 pub fn heading(options: &Options) {
     let mut versions: Vec<_> = options.systems.iter().filter_map(|system| system.version(options)).collect();
+    versions.retain(|version| !version.is_empty());
     versions.sort();
     versions.dedup();
     let Options { rounds, seconds, keys, .. } = options;
