@@ -44,7 +44,7 @@ pub enum ProposeError {
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
     /// Refused: the disk is nearly full, or the state has reached its quota.
-    #[error("the disk is nearly full, or the state is over 1 GiB; free space, or delete keys and take a snapshot")]
+    #[error("the disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
     DiskFull,
     /// Refused: the session has expired or never existed. An earlier attempt may have happened.
     #[error("the session is not open; open a new one")]
@@ -91,9 +91,11 @@ pub(crate) fn placed(outcome: Outcome, term_at: impl Fn(LogIndex) -> Option<Term
         Outcome::Applied { index, result } | Outcome::Read { index, result, .. } => {
             Ok(Placed { index, term: term_at(index).unwrap_or_default(), result: Some(result) })
         }
-        Outcome::Replied(reply) => {
-            Ok(Placed { index: reply.index, term: term_at(reply.index).unwrap_or(reply.view), result: Some(reply.result) })
-        }
+        Outcome::Replied(reply) => Ok(Placed {
+            index: reply.index,
+            term: term_at(reply.index).unwrap_or(reply.view),
+            result: Some(reply.result),
+        }),
         Outcome::Accepted { index, term } => Ok(Placed { index, term, result: None }),
         Outcome::NotLeader { leader } => Err(ProposeError::NotLeader { leader }),
         Outcome::Overloaded => Err(ProposeError::Overloaded),

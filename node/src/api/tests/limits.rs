@@ -73,13 +73,12 @@ async fn a_slow_reader_is_dropped_and_its_memory_returns() {
     let limits = Limits { stall: Duration::from_millis(300), idle: 2 * PATIENCE, ..Limits::default() };
     let address = cluster.limited(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
-    // The answers outgrow the kernel's buffers.
-    let mut slow = open(address, &get.repeat(32)).await;
+    let mut slow = open(address, &get).await;
     slow.read_u8().await.unwrap();
-    // A write fails once the node has closed its end.
-    until(async || slow.write_all(b"\n").await.err()).await;
-    let answer = send(&format!("http://{address}"), "GET /kv/large", &[bearer(&cluster.admin)], "").await;
-    assert_eq!(answer.status, 200);
+    // The budget holds one such answer.
+    let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
+    until(async || (send(&url, "GET /kv/large", &token, "").await.status == 200).then_some(())).await;
+    assert!(rest_of(&mut slow).await.len() < MAX_VALUE_BYTES);
 }
 
 #[tokio::test]
@@ -88,7 +87,8 @@ async fn unfinished_uploads_hold_back_large_bodies_and_not_small_ones() {
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
     let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * PATIENCE, ..Limits::default() }).await;
     let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
-    let head = format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
+    let head =
+        format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = open(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
     let refused = until(async || Some(read().await).filter(|answer| answer.status == 429)).await;

@@ -3,6 +3,7 @@
 mod attempts;
 mod limits;
 mod operations;
+mod recovery;
 mod telemetry;
 
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use hyper::{HeaderMap, Request};
 use quorumscope_core::types::Incarnation;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
 use super::{Context, Limits, serve_within};
@@ -22,8 +23,8 @@ use crate::config::{ClientConfig, NodeConfig, ProtocolKind};
 use crate::daemon::Daemon;
 use crate::disk::Disk;
 use crate::handle::Handle;
-use crate::peers::Peers;
 use crate::keys::{self, Plan, SecretKey};
+use crate::peers::Peers;
 use crate::token::{Capability, Operation};
 
 /// Only a broken node makes a test wait this long.
@@ -61,7 +62,10 @@ impl Cluster {
             // A loaded machine must not depose a leader.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
-            Daemon::init(&config).unwrap();
+            // The folder starts in the oldest format, so that a test can raise it.
+            let mut older = config.clone();
+            older.node.max_format = Some(1);
+            Daemon::init(&older).unwrap();
             cluster.configs.push(config);
         }
         for config in &cluster.configs {
@@ -116,7 +120,11 @@ impl Cluster {
 
     /// Serves a single node on a second port, under these limits.
     async fn limited(&self, limits: Limits) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpSocket::new_v4().unwrap();
+        // The kernel must not absorb a large answer.
+        socket.set_send_buffer_size(64 << 10).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(128).unwrap();
         let address = listener.local_addr().unwrap();
         let mut config = self.configs[0].clone();
         config.node.listen_peer.set_port(0);
@@ -146,7 +154,8 @@ async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], bo
     let (method, target) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(target);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
-    let (head, body) = on.send(request, body.into(), 8 << 20).await.unwrap().into_parts();
+    let answer = tokio::time::timeout(PATIENCE, on.send(request, body.into(), 8 << 20)).await.expect(line);
+    let (head, body) = answer.unwrap().into_parts();
     let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
     Answer { status: head.status.as_u16(), headers: head.headers, text, json }
 }

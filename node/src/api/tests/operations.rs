@@ -104,7 +104,7 @@ async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<
 }
 
 #[tokio::test]
-async fn the_commit_stream_filters_by_prefix_resumes_and_reports_compaction() {
+async fn the_commit_stream_filters_by_prefix_and_resumes() {
     let cluster = Cluster::of(1).await;
     let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
     let first = client.set("app/a", "1\n", None).await.unwrap();
@@ -115,7 +115,15 @@ async fn the_commit_stream_filters_by_prefix_resumes_and_reports_compaction() {
     assert_eq!(seen[0], (first.index, set));
     assert_eq!((seen[1].0, &seen[1].1["delete"]["key"]), (last.unwrap().index, &json!("app/a")));
     assert_eq!(events(&cluster, &cluster.admin, first.index, 1).await[0].1["set"]["key"], "web/a");
+}
 
+#[tokio::test]
+async fn a_reader_behind_the_start_of_the_log_gets_410() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(4)).await;
+    let mut client = cluster.client();
+    for _ in 0..12 {
+        client.set("x", "1", None).await.unwrap();
+    }
     assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
     assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
 }
@@ -133,7 +141,8 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
         until(async || Some(cluster.ask(0, "GET /health", "").await).filter(is_so)).await
     };
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
-    let redirect = until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+    let redirect =
+        until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
     assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
     assert_eq!(redirect.json["leader"], "n1");
     health(&cluster, "connectivity", "healthy").await;
@@ -150,7 +159,11 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     cluster.stop(2).await;
     assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
     assert!(client.post("/raft/format", &upgrade).await.unwrap_err().to_string().contains("n3 is not connected"));
-    assert_eq!(client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"], json!(["n1", "n2"]));
+    assert_eq!(
+        client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
+        json!(["n1", "n2"])
+    );
+    assert_eq!(cluster.ask(1, "GET /raft/status", "").await.json["format"], 1);
     client.post("/raft/format", &upgrade).await.unwrap();
     until(async || (cluster.ask(1, "GET /raft/status", "").await.json["format"] == 2).then_some(())).await;
 
@@ -168,8 +181,13 @@ async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
     assert_eq!(cluster.ask(1, "PUT /kv/x", "1").await.status, 200);
     assert_eq!(cluster.ask(2, "GET /kv/x", "").await.json["value"], "1");
     let status = send(cluster.url(3), "GET /bft/status", &[], "").await.json;
-    assert_eq!([&status["threat_level"], &status["tolerates"], &status["convictions"]], [&json!("none"), &json!(1), &json!([])]);
-    for (line, body) in [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
+    assert_eq!(
+        [&status["threat_level"], &status["tolerates"], &status["convictions"]],
+        [&json!("none"), &json!(1), &json!([])]
+    );
+    for (line, body) in
+        [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)]
+    {
         let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
         assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
     }
