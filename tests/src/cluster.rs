@@ -218,7 +218,12 @@ impl Cluster {
     pub fn await_applied(&mut self, node: u16, index: u64) {
         eventually(&format!("n{node} is ready and has applied {index}"), || {
             self.assert_alive();
-            self.has_applied(node, index).then_some(())
+            let done = self.has_applied(node, index);
+            if !done && self.plan.protocol == "hotstuff" {
+                // An idle HotStuff cluster sends nothing, so a replica catches up only with the next request.
+                let _ = self.connect(node, ATTEMPT).ask("GET /kv/traffic", "");
+            }
+            done.then_some(())
         });
     }
 
