@@ -64,12 +64,17 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Generates keys and configuration. It formats and starts nothing.
-    pub fn generate(plan: Plan) -> Self {
+    /// Generates keys and configuration, for a backup if one is given. It formats and starts nothing.
+    fn generate(plan: Plan, backup: Option<&Path>) -> Self {
         let site = Site::new(&plan.parent);
         let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
-        cluster.run(&format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}"));
+        let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        if let Some(backup) = backup {
+            std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
+            command.push_str(" --backup backup");
+        }
+        cluster.run(&command);
         let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
         cluster.token = token.expect("`keys generate` writes a token").trim().into();
         cluster
@@ -77,8 +82,16 @@ impl Cluster {
 
     /// Generates, formats and starts a cluster, and waits until every node is ready.
     pub fn launch(plan: Plan) -> Self {
-        let mut cluster = Self::generate(plan);
+        let mut cluster = Self::generate(plan, None);
         cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        cluster.start_all();
+        cluster
+    }
+
+    /// Like [`Self::launch`], but the new cluster starts from a backup.
+    pub fn restore(plan: Plan, backup: &Path) -> Self {
+        let mut cluster = Self::generate(plan, Some(backup));
+        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--restore backup"));
         cluster.start_all();
         cluster
     }

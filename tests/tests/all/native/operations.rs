@@ -58,10 +58,7 @@ fn restored_cluster_keeps_data_and_sessions() {
     old.set("late", "not in the backup");
     old.kill(&old.nodes());
 
-    let mut new = Cluster::generate(raft());
-    std::fs::copy(old.site.folder.join("saved"), new.site.folder.join("saved")).expect("the backup is a file");
-    new.nodes().into_iter().for_each(|node| new.format(node, "--restore saved"));
-    new.start_all();
+    let mut new = Cluster::restore(raft(), &old.site.folder.join("saved"));
     let retry = new.insist("PUT /kv/once", &headers, "first");
     assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first answer: {retry:?}");
     assert_eq!(new.get("once").as_deref(), Some("second"));
