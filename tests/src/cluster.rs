@@ -64,12 +64,17 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Generates keys and configuration. It formats and starts nothing.
-    pub fn generate(plan: Plan) -> Self {
+    /// Generates keys and configuration, for a backup if one is given. It formats and starts nothing.
+    fn generate(plan: Plan, backup: Option<&Path>) -> Self {
         let site = Site::new(&plan.parent);
         let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
-        cluster.run(&format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}"));
+        let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        if let Some(backup) = backup {
+            std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
+            command.push_str(" --backup backup");
+        }
+        cluster.run(&command);
         let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
         cluster.token = token.expect("`keys generate` writes a token").trim().into();
         cluster
@@ -77,8 +82,16 @@ impl Cluster {
 
     /// Generates, formats and starts a cluster, and waits until every node is ready.
     pub fn launch(plan: Plan) -> Self {
-        let mut cluster = Self::generate(plan);
+        let mut cluster = Self::generate(plan, None);
         cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        cluster.start_all();
+        cluster
+    }
+
+    /// Like [`Self::launch`], but the new cluster starts from a backup.
+    pub fn restore(plan: Plan, backup: &Path) -> Self {
+        let mut cluster = Self::generate(plan, Some(backup));
+        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--restore backup"));
         cluster.start_all();
         cluster
     }
@@ -199,14 +212,18 @@ impl Cluster {
         (reply.status == 200).then(|| reply.json())
     }
 
-    /// How often a node's log holds this text.
-    pub fn logged(&self, node: u16, text: &str) -> usize {
-        std::fs::read_to_string(self.site.log(node)).expect("the node has a log").matches(text).count()
+    /// All that a node has printed, over all its starts.
+    pub fn log(&self, node: u16) -> String {
+        std::fs::read_to_string(self.site.log(node)).expect("the node has a log")
     }
 
     /// Whether a node is ready and has applied `index`.
+    ///
+    /// Under PBFT and the hybrid only the index counts. A replica that started a view change alone applies what the
+    /// others commit, but it knows no primary and is not ready until they change their view too.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
-        self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200)
+        let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
+        (matches!(self.plan.protocol.as_str(), "pbft" | "hybrid") || is_ready())
             && self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
     }
 
@@ -214,7 +231,12 @@ impl Cluster {
     pub fn await_applied(&mut self, node: u16, index: u64) {
         eventually(&format!("n{node} is ready and has applied {index}"), || {
             self.assert_alive();
-            self.has_applied(node, index).then_some(())
+            let done = self.has_applied(node, index);
+            if !done && self.plan.protocol == "hotstuff" {
+                // An idle HotStuff cluster sends nothing, so a replica catches up only with the next request.
+                let _ = self.connect(node, ATTEMPT).ask("GET /kv/traffic", "");
+            }
+            done.then_some(())
         });
     }
 
