@@ -63,7 +63,7 @@ pub(crate) struct Extras {
     pub(crate) tracing: Option<Tracing>,
     /// The first voters, as the settings name them.
     pub(crate) voters: Vec<NodeId>,
-    /// How long a leader that stops waits for its successor.
+    /// The longest election timeout.
     pub(crate) patience: Duration,
 }
 

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorumscope_core::crypto::{
-    Claim, Ed25519Ring, Ed25519Signer, Forged, Identity, KeyError, PublicKey, Signature, Signer, Statement, Verified,
-    Verifier,
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Identity, KeyError, PublicKey, Signature, Signer, Statement,
+    Verified, Verifier,
 };
-use quorumscope_core::replica::Signers;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::replica::{Reply, Signers, session};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 use crate::clock::thread_time;
 use crate::gateway::home;
@@ -48,13 +49,46 @@ impl Signer for Timed {
     }
 }
 
-/// A node's own key.
-#[derive(Debug)]
-pub(crate) struct OwnKey(pub(crate) Arc<dyn Signer>);
+/// The key that a replica signs with. It leaves replies unsigned, because they never leave the process.
+///
+/// Each replica would sign a reply to each request, which costs more than ordering the request.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnKey {
+    signer: Arc<dyn Signer>,
+    /// The bytes with which the statement of every reply begins.
+    reply_prefix: Vec<u8>,
+}
+
+const UNSIGNED: Signature = Signature([0; 64]);
+
+impl OwnKey {
+    pub(crate) fn new(cluster: u64, signer: Arc<dyn Signer>) -> Self {
+        let header = Statement::new(&session(cluster), 0).bytes().len();
+        Self {
+            signer,
+            reply_prefix: any_reply().claim(cluster).statement.bytes().iter().take(header).copied().collect(),
+        }
+    }
+}
+
+fn any_reply() -> Reply {
+    let (by, view, client, number, index) = (NodeId(1), Term(0), ClientId(1), RequestNumber(1), LogIndex(1));
+    Reply { by, view, client, number, index, batch: Hash256::ZERO, result: Bytes::new(), signature: UNSIGNED }
+}
+
+impl Signer for OwnKey {
+    fn identity(&self) -> Identity {
+        self.signer.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        if statement.bytes().starts_with(&self.reply_prefix) { UNSIGNED } else { self.signer.sign(statement) }
+    }
+}
 
 impl Signers for OwnKey {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        (self.0.identity() == Identity::Node(node)).then(|| Arc::clone(&self.0))
+        (self.identity() == Identity::Node(node)).then(|| Arc::new(self.clone()) as _)
     }
 }
 
@@ -118,10 +152,18 @@ impl Verifier for Members {
 mod tests {
     use quorumscope_core::client::request::Bundle;
     use quorumscope_core::entry::Proposal;
-    use quorumscope_core::types::{ClientId, RequestNumber};
 
     use super::*;
     use crate::gateway::client_of;
+
+    #[test]
+    fn a_replica_signs_requests_and_no_reply() {
+        let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
+        let own = OwnKey::new(9, signer.clone());
+        assert_eq!(Reply { index: LogIndex(7), ..any_reply() }.signed(9, &own).signature, UNSIGNED);
+        let request = || [Proposal::open_session(ClientId(1), RequestNumber(1))].into_iter().collect();
+        assert_eq!(Bundle::signed(9, request(), &own), Bundle::signed(9, request(), &*signer));
+    }
 
     #[test]
     fn members_sign_for_sessions_and_for_no_other_client() {

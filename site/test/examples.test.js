@@ -104,7 +104,7 @@ for (const path of documents()) {
   const examples = blocks(read(path)).filter((block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block));
   if (examples.length === 0) continue;
   test(`the examples of ${path} work`, async () => {
-    if (examples[0].code.startsWith("quorumscope cluster")) return session(path, examples);
+    if (examples.some(({ code }) => / &$/m.test(code))) return session(path, examples);
     for (const example of examples) {
       assert.ok(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`);
       await RUNNERS[example.language](example);

@@ -21,7 +21,7 @@ use crate::node::STATE_QUOTA_BYTES;
 use crate::signatures::{Keys, OwnKey};
 
 /// A node makes a snapshot after this many entries, or this many bytes of them.
-const SNAPSHOT_AFTER: (u64, u64) = (200_000, 64 << 20);
+const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
 
 /// A follower that lags by fewer entries than this needs no snapshot.
 const RETAINED_ENTRIES: u32 = 10_000;
@@ -32,7 +32,7 @@ const CHUNK_BYTES: u32 = 1 << 20;
 const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
 
 /// Batches between two checkpoints. All replicas need the same interval, so no file sets it.
-const CHECKPOINT_INTERVAL: u32 = 256;
+const CHECKPOINT_INTERVAL: u32 = 128;
 
 /// Requests in one batch of a Byzantine protocol.
 const BATCH_REQUESTS: u32 = 1_024;
@@ -112,14 +112,14 @@ pub(super) fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, DaemonE
 fn keys(config: &NodeConfig) -> Result<(Arc<OwnKey>, Keys), DaemonError> {
     let members: Vec<_> = config.cluster.members.iter().map(|member| (member.id, member.key)).collect();
     let keys = Keys::new(config.node.id, config.secret(), &members).map_err(DaemonError::input)?;
-    Ok((Arc::new(OwnKey(Arc::clone(&keys.own))), keys))
+    Ok((Arc::new(OwnKey::new(config.cluster.id, Arc::clone(&keys.own))), keys))
 }
 
 fn limits() -> Limits {
     Limits { request_bytes: MAX_ENTRY_BYTES, ..Limits::default() }
 }
 
-/// A request may wait twice the longest election timeout before its replica suspects the primary.
+/// A request may wait one and a half of the longest election timeouts before its replica suspects the primary.
 fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
     let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
     pbft::Settings {
@@ -127,7 +127,7 @@ fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
         pipeline: 2,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
-        request_timeout: (Span(longest.0.saturating_mul(2)), Span(longest.0.saturating_mul(32))),
+        request_timeout: (Span(longest.0.saturating_mul(3) / 2), Span(longest.0.saturating_mul(32))),
         retransmit: Span(heartbeat.0.saturating_mul(2)),
         limits: limits(),
         chunk_bytes: CHUNK_BYTES,

@@ -59,7 +59,7 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) made: mpsc::UnboundedSender<Made>,
     pub(super) applied: watch::Sender<quorumscope_core::types::LogIndex>,
     pub(super) broken: watch::Sender<Option<String>>,
-    /// How long a leader that stops waits for another one.
+    /// The longest election timeout.
     pub(super) patience: Duration,
     pub(super) work: Work,
 }

@@ -25,9 +25,6 @@ use crate::protocols::Native;
 /// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 
-/// A Byzantine node sends a request to all replicas when it has waited this long, and repeats that at this interval.
-const REPEAT_AFTER: Span = Span::from_millis(500);
-
 /// A node that is full makes a snapshot this often, if it has applied anything.
 const RELIEF_EVERY: Span = Span::from_secs(10);
 
@@ -148,7 +145,8 @@ impl<P: Native> EventLoop<P> {
         }
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.len()) < now);
         if self.signer.is_some() {
-            let late = self.gateway.repeat(now, REPEAT_AFTER);
+            let interval = u64::try_from(self.patience.as_micros() * 2 / 3).unwrap_or(u64::MAX);
+            let late = self.gateway.repeat(now, Span(interval));
             self.sign(late, true);
         }
     }

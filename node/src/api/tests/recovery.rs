@@ -58,7 +58,8 @@ async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
     assert!(Daemon::init(&new).unwrap_err().to_string().contains("--restore"));
     Daemon::restore(&new, &retired.backup).unwrap();
     let daemon = Daemon::start(new).await.unwrap();
-    let read = until(async || daemon.node().read("x".into(), quorumscope_core::protocol::ReadHow::Index).await.ok()).await;
+    let read =
+        until(async || daemon.node().read("x".into(), quorumscope_core::protocol::ReadHow::Index).await.ok()).await;
     assert_eq!(read.value.as_deref(), Some("kept"));
     assert!(read.index.0 > written + (1 << 32));
 }
