@@ -63,13 +63,13 @@ impl Api {
         let session = session_of(head)?;
         let (value, _charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
         let value = String::from_utf8(value).map_err(|_| Problem::malformed("a value must be UTF-8 text"))?;
-        self.execute(set(key, value, ttl_ms)?, session).await
+        self.execute(capability, set(key, value, ttl_ms)?, session).await
     }
 
     pub(super) async fn delete(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
         let key = key_of(head)?;
         permit(capability, Action::Delete, &key)?;
-        self.execute(Operation::Delete { key }, session_of(head)?).await
+        self.execute(capability, Operation::Delete { key }, session_of(head)?).await
     }
 
     pub(super) async fn get(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
@@ -121,13 +121,20 @@ impl Api {
             Command::Get { key } => Operation::Get { key: allowed(Action::Get, key)? },
         };
         drop(bytes);
-        self.execute(operation, session).await
+        self.execute(&capability, operation, session).await
     }
 
-    async fn execute(&self, operation: Operation, session: Option<InSession>) -> Result<Response, Problem> {
-        let is_get = matches!(operation, Operation::Get { .. });
+    /// A client that may not get the key learns only whether it had a value.
+    async fn execute(
+        &self,
+        by: &Capability,
+        operation: Operation,
+        session: Option<InSession>,
+    ) -> Result<Response, Problem> {
+        let (is_get, may_get) = (matches!(operation, Operation::Get { .. }), by.allows(Action::Get, operation.key()));
         let executed = self.in_time(self.context.node.execute(operation, session)).await??;
         let (index, term, value) = (executed.index.0, executed.term.0, executed.value.as_deref());
+        let value = value.map(|value| if may_get { value } else { "" });
         let answer = if is_get {
             Answer::Ordered { index, term, value }
         } else {

@@ -160,3 +160,14 @@ async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused
     assert_eq!(propose(&headers(id, outside), outside).await.status, 403);
     assert_eq!(cluster.ask(0, "GET /kv/app/x", "").await.json["value"], "2");
 }
+
+#[tokio::test]
+async fn a_write_does_not_reveal_the_old_value_to_a_token_without_get() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    let token = bearer(&cluster.sign(&cluster.capability(&[Operation::Set, Operation::Delete], "")));
+    for line in ["PUT /kv/x", "DELETE /kv/x"] {
+        cluster.ask(0, "PUT /kv/x", "secret").await;
+        assert_eq!(send(cluster.url(0), line, std::slice::from_ref(&token), "").await.json["previous"], "", "{line}");
+    }
+}
