@@ -92,7 +92,7 @@ pub static REPLICATION: [Page; 4] = [
             ("The entry is committed", "by = '2s'\ncommitted = { set = { key = 'x', value = '1' } }"),
             ("The client is told that it is done", "by = '2s'\ntold = { operation = 'set x = 1', is = 'nothing' }"),
         ],
-        why: "An entry is committed as soon as a majority has it on disk: three of five, the leader among them. Then the client is answered. The others follow when they hear of it.",
+        why: "The leader's new entry is committed as soon as a majority has it on disk: three of five, the leader among them. The leader answers the client once it learns that. The others follow when they hear of it.",
         source: RAFT_5_3,
     },
     Page {

@@ -144,6 +144,7 @@ impl Daemon {
             tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
             voters: config.cluster.with_role(Role::Voter),
             patience: settings::patience(&config),
+            log_limit: settings::log_limit(&config),
         };
         let (node, cluster, disk) = (config.node.id, config.cluster.id, store.disk());
         let (relay, seed, clock) = (settings::relay(&config)?, random_seed()?, Clock::since_epoch(0));

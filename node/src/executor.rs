@@ -19,7 +19,7 @@ use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outc
 use quorumscope_core::protocols::raft::Log;
 use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable};
 use quorumscope_core::snapshot::{Base, Snapshot};
-use quorumscope_core::storage::{DiskImage, Format};
+use quorumscope_core::storage::{DiskImage, Format, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Ticket, Time, Wall};
 
 use crate::clock::Clock;
@@ -65,6 +65,8 @@ pub(crate) struct Executor<P: Recordable> {
     /// The machine's next expiry and its number of convictions, as the protocol last heard them.
     expiry: Option<Wall>,
     convictions: usize,
+    /// The last write that began, and the last that is durable.
+    begun: Option<Ticket>,
     durable: Option<Ticket>,
     /// Messages that wait for their write.
     waiting: VecDeque<(Ticket, Outgoing<P::Message>)>,
@@ -117,6 +119,7 @@ impl<P: Recordable> Executor<P> {
             members: image.first_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
             expiry: None,
             convictions: 0,
+            begun: None,
             durable: None,
             waiting: VecDeque::new(),
             status: NodeStatus::default(),
@@ -349,18 +352,28 @@ impl<P: Recordable> Executor<P> {
         if gap {
             self.record(None, Body::Gap { missing: None });
         }
-        let base = self.shown_base();
+        let (base, status) = (self.shown_base(), self.protocol.node_status());
+        // Observers take the state's log for durable, so the rest follows as a write.
+        let writing = self.begun.filter(|_| self.begun > self.durable);
+        let shown = self.log.iter().filter(|entry| entry.index > base.index).cloned();
+        let (log, append): (Vec<_>, Vec<_>) =
+            shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
         let state = NodeState {
             incarnation: self.incarnation,
             up: self.broken.is_none(),
-            status: self.protocol.node_status(),
+            status,
             hard: self.hard.clone().into(),
-            log: self.log.iter().filter(|entry| entry.index > base.index).cloned().collect(),
+            log,
             base,
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()),
             new_disk: self.format.is_none(),
         };
         let first = self.record(None, Body::NodeState(Box::new(state)));
+        if let Some(ticket) = writing {
+            let write =
+                Write { ticket, hard: None, truncate: None, append: append.into(), snapshot: None, compact: None };
+            self.record(Some(first), Body::WriteBegan(write));
+        }
         self.record(Some(first), Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
         if self.applied > LogIndex::ZERO {
             self.record_applied(first);

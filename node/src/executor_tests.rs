@@ -127,6 +127,22 @@ fn observers_see_the_end_of_a_log_that_exceeds_a_frame() {
 }
 
 #[test]
+fn the_recorded_state_tells_an_unfinished_write_from_the_durable_log() {
+    let mut image = formatted(&[N1]);
+    let mut node = start(&[N1], &image);
+    node.on_timeout_asked();
+    sync(&mut node, &mut image);
+    node.on_proposals(vec![open_session()]);
+    take(&mut node);
+    node.record_state(false, false);
+    let records = take(&mut node).records;
+    let (Body::NodeState(state), Body::WriteBegan(write)) = (&records[0].body, &records[1].body) else {
+        panic!("{records:?}")
+    };
+    assert_eq!((state.log.len(), write.append.len()), (1, 1));
+}
+
+#[test]
 fn with_snapshots_a_log_that_would_be_full_goes_on_and_a_restart_finds_the_state() {
     let mut image = formatted(&[N1]);
     let snapshots = Snapshots { threshold_bytes: 64 << 10, retained_entries: 4, ..Snapshots::default() };

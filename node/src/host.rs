@@ -146,6 +146,8 @@ struct Owner {
     nodes: BTreeMap<NodeId, Owned>,
     client: Client,
     cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// Whether a command has ever changed the links.
+    has_cut: bool,
     sequence: u64,
     unpublished: Vec<Record>,
 }
@@ -173,6 +175,7 @@ impl Owner {
             nodes: nodes.iter().copied().zip(owned).collect(),
             client: Client::new(CLIENT, nodes.clone()),
             cut: BTreeSet::new(),
+            has_cut: false,
             sequence: 0,
             unpublished: Vec::new(),
             cluster: Cluster {

@@ -65,6 +65,8 @@ pub(crate) struct Extras {
     pub(crate) voters: Vec<NodeId>,
     /// The longest election timeout.
     pub(crate) patience: Duration,
+    /// The bytes of log after which the loop asks for a snapshot.
+    pub(crate) log_limit: Option<u64>,
 }
 
 /// Why a node does not start.
@@ -126,7 +128,15 @@ impl Node {
         let image = store.open()?;
         let patience = Duration::from_micros(settings.config.election_timeout.1.0);
         let voters = settings.config.voters.clone();
-        let extras = Extras { hooks: Box::new(hooks), peers: None, keys: None, tracing: None, voters, patience };
+        let extras = Extras {
+            hooks: Box::new(hooks),
+            peers: None,
+            keys: None,
+            tracing: None,
+            voters,
+            patience,
+            log_limit: None,
+        };
         Self::launch::<Raft>(settings, store, &image, extras)
     }
 
@@ -138,7 +148,7 @@ impl Node {
         extras: Extras,
     ) -> Result<Self, StartError> {
         let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
-        let Extras { mut hooks, peers, keys, tracing, voters, patience } = extras;
+        let Extras { mut hooks, peers, keys, tracing, voters, patience, log_limit } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let signer = keys.as_ref().map(|keys| (cluster, keys.own.clone()));
         let mut executor =
@@ -168,6 +178,7 @@ impl Node {
             disk,
             made,
             patience,
+            log_limit,
             work: life::Work::default(),
         };
         let (handle, broken) = (Handle { control, applied: life.applied.subscribe() }, life.broken.subscribe());

@@ -15,6 +15,8 @@ pub struct Observed {
     pub status: NodeStatus,
     /// The last index of its log.
     pub last_index: LogIndex,
+    /// The commit index of the first leader that it heard, if it has not applied that yet. Raft only.
+    pub catching_up_to: Option<LogIndex>,
     /// The members as of its applied index.
     pub members: Membership,
     /// The index of its newest snapshot, or 0.

@@ -4,6 +4,7 @@ use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::types::LogIndex;
 
 /// A protocol that the native node runs.
 pub(crate) trait Native:
@@ -12,6 +13,11 @@ pub(crate) trait Native:
     /// Whether every node needs each request at once, because any of them may lead next.
     const LEADERS_ROTATE: bool = false;
 
+    /// The index that a leader's message says is committed.
+    fn leader_commit(_message: &Self::Message) -> Option<LogIndex> {
+        None
+    }
+
     /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
     fn own(_message: AnyMessage) -> Option<Self::Message> {
         None
@@ -19,6 +25,13 @@ pub(crate) trait Native:
 }
 
 impl Native for Raft<AllOn> {
+    fn leader_commit(message: &raft::Message) -> Option<LogIndex> {
+        if let raft::Message::InstallSnapshot(part) = message {
+            return Some(part.meta.index);
+        }
+        if let raft::Message::AppendEntries(append) = message { Some(append.leader_commit) } else { None }
+    }
+
     fn own(message: AnyMessage) -> Option<raft::Message> {
         if let AnyMessage::Raft(message) = message { Some(message) } else { None }
     }

@@ -70,6 +70,9 @@ pub fn follow_supervisor() {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let dir = &arguments.dir;
     if dir.join("cluster.toml").exists() {
+        if arguments.shape.backup.is_some() {
+            return Err(Failure::input(format!("{} holds a cluster; restore into a new --dir", dir.display())));
+        }
         say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Only a new cluster is formatted. A node that lost its folder must not vote again under its old id.
@@ -99,10 +102,16 @@ impl Processes {
         for (file, config) in files.iter().zip(configs) {
             self.0.push(Process::spawn(file, config)?);
         }
-        for process in &mut self.0 {
-            process.listening().await?;
+        // The operator needs the other nodes to replace one that has lost its disk.
+        for mut process in std::mem::take(&mut self.0) {
+            match process.listening().await {
+                Ok(()) => self.0.push(process),
+                Err(failure) => say(&failure.to_string()),
+            }
         }
-        self.announce(dir);
+        if !self.0.is_empty() {
+            self.announce(dir);
+        }
         while !self.0.is_empty() {
             sleep(POLL).await;
             self.0.retain_mut(|process| process.ended().inspect(|how| say(how)).is_none());

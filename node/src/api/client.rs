@@ -302,7 +302,7 @@ impl Client {
         let (time, bytes) = match call.kind {
             Kind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
             Kind::Admin => (self.patience.max(ATTEMPT_TIMEOUT), MAX_ANSWER_BYTES),
-            Kind::Read | Kind::Write => (ATTEMPT_TIMEOUT, MAX_ANSWER_BYTES),
+            Kind::Read | Kind::Write => (ATTEMPT_TIMEOUT.min(self.patience), MAX_ANSWER_BYTES),
         };
         let answer = within(time, true, connection.send(request, call.body.clone(), bytes)).await?;
         self.connection = Some(connection);

@@ -70,7 +70,9 @@ impl Api {
         let mut checks = [self.consensus(&now), self.connectivity(&now)].into_iter();
         match checks.find(|check| check.status == Health::Critical) {
             Some(check) => Err(Problem::unavailable("not-ready", check.detail)),
-            None if apply_lag(&now) > MAX_LAG => Err(Problem::unavailable("not-ready", replication(&now).detail)),
+            None if now.catching_up_to.is_some() || apply_lag(&now) > MAX_LAG => {
+                Err(Problem::unavailable("not-ready", replication(&now).detail))
+            }
             None => Ok(body::json(&json!({ "ready": true }))),
         }
     }
@@ -131,6 +133,8 @@ fn replication(now: &Observed) -> Check {
         status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
     if uncommitted > MAX_LAG {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
+    } else if let Some(target) = now.catching_up_to {
+        Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied))
     } else if apply_lag(now) > MAX_LAG {
         Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now)))
     } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {

@@ -121,6 +121,9 @@ impl Api {
             Command::Get { key } => Operation::Get { key: allowed(Action::Get, key)? },
         };
         drop(bytes);
+        // A session would store the value in every node's state. Only a signed get needs that, against a replay.
+        let session =
+            session.filter(|_| !matches!(operation, Operation::Get { .. }) || head.headers.contains_key("signed-by"));
         self.execute(&capability, operation, session).await
     }
 

@@ -85,6 +85,10 @@ impl Daemon {
         match super::open::<raft::HardState>(config) {
             Ok((_, image)) => check_lost(&last_members(config, &image), config.node.id, lost)?,
             Err(StoreError::Retired) => {}
+            Err(StoreError::Damaged(damage)) => {
+                let advice = "retire another survivor, or restore a backup";
+                return Err(DaemonError::Input(format!("the store is damaged: {}; {advice}", damage.what)));
+            }
             Err(error) => return Err(error.into()),
         }
         let image = DiskStore::<raft::HardState>::retire(&settings::disk(config))?;

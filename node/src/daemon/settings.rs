@@ -14,7 +14,7 @@ use quorumscope_core::types::Span;
 use quorumscope_core::wire::{self, Hello};
 
 use super::DaemonError;
-use crate::config::{NodeConfig, Role};
+use crate::config::{NodeConfig, ProtocolKind, Role};
 use crate::disk::{DiskSettings, Identity};
 use crate::link::Address;
 use crate::node::STATE_QUOTA_BYTES;
@@ -23,8 +23,9 @@ use crate::signatures::{Keys, OwnKey};
 /// A node makes a snapshot after this many entries, or this many bytes of them.
 const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
 
-/// A follower that lags by fewer entries than this needs no snapshot.
-const RETAINED_ENTRIES: u32 = 10_000;
+/// The log keeps this many entries before a snapshot, of any size: 32 MiB at most. Followers also catch up while the
+/// snapshot is being made.
+const RETAINED_ENTRIES: u32 = 64;
 
 const CHUNK_BYTES: u32 = 1 << 20;
 
@@ -61,6 +62,12 @@ fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
 
 pub(super) fn patience(config: &NodeConfig) -> Duration {
     Duration::from_micros(timed(config).election_timeout.1.0)
+}
+
+/// The bytes of log after which the event loop asks for a snapshot, because the protocol counts only entries.
+pub(super) fn log_limit(config: &NodeConfig) -> Option<u64> {
+    let bytes = snapshots(config).threshold_bytes.into();
+    (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
 }
 
 fn snapshots(config: &NodeConfig) -> Snapshots {

@@ -154,6 +154,7 @@ impl<P: Recordable> Executor<P> {
                 return self.halt(Some(first), "a write continues the log without a gap");
             }
         }
+        self.begun = Some(write.ticket);
         self.output.writes.push(write);
     }
 

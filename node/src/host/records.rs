@@ -14,6 +14,7 @@ const MAX_UNPUBLISHED: usize = 4_096;
 
 impl Owner {
     pub(super) fn record_cuts(&mut self) {
+        self.has_cut = true;
         let cut: Vec<_> = self.cut.iter().copied().collect();
         self.record(None, None, Body::LinksCut { cut: cut.clone() });
         self.publish();
@@ -22,7 +23,10 @@ impl Owner {
 
     /// What the host knows and no node says.
     pub(super) fn record_state(&mut self) {
-        self.record(None, None, Body::LinksCut { cut: self.cut.iter().copied().collect() });
+        // The page would report a healed network.
+        if self.has_cut {
+            self.record(None, None, Body::LinksCut { cut: self.cut.iter().copied().collect() });
+        }
         for node in self.cluster.nodes.clone() {
             if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
                 self.record_down(node, None);

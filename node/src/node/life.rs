@@ -6,13 +6,13 @@
 //! `requests` handles the node's own clients, `packet` its direct links, and `relay` the relay.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
 use quorumscope_core::record::Role;
-use quorumscope_core::types::{Mono, NodeId, Span, Ticket};
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span, Ticket};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -57,10 +57,11 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) disk: Disk,
     /// A protocol asks for one snapshot at a time, which bounds this channel.
     pub(super) made: mpsc::UnboundedSender<Made>,
-    pub(super) applied: watch::Sender<quorumscope_core::types::LogIndex>,
+    pub(super) applied: watch::Sender<LogIndex>,
     pub(super) broken: watch::Sender<Option<String>>,
     /// The longest election timeout.
     pub(super) patience: Duration,
+    pub(super) log_limit: Option<u64>,
     pub(super) work: Work,
 }
 
@@ -77,7 +78,11 @@ pub(super) struct Work {
     /// Held by the task that makes a backup.
     pub(super) backup: Arc<()>,
     /// Its encoded image, while a damaged peer fetches it.
-    pub(super) image: Option<(Mono, Bytes)>,
+    pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
+    /// Whether a thread is making a snapshot.
+    pub(super) snapshotting: bool,
+    /// The first commit index that it heard from a leader. It has caught up once it has applied that.
+    pub(super) target: Option<LogIndex>,
     /// When a full disk may cause the next snapshot.
     pub(super) next_relief: Mono,
     next_sweep: Mono,
@@ -111,7 +116,12 @@ impl<P: Native> EventLoop<P> {
             let runs = !self.work.paused;
             tokio::select! {
                 Some((from, packet)) = recv(packets.as_mut()), if runs => self.on_packet(from, &packet),
-                Ok(()) = written.changed(), if runs => self.on_written(&written.borrow_and_update().clone()),
+                changed = written.changed(), if runs && self.executor.broken().is_none() => {
+                    self.on_written(&written.borrow_and_update().clone());
+                    if changed.is_err() {
+                        self.executor.halt(None, "the writer thread runs");
+                    }
+                }
                 control = controls.recv() => match control {
                     Some(control) => self.on_control(control),
                     None => return,
@@ -147,9 +157,13 @@ impl<P: Native> EventLoop<P> {
     /// Whether it was told to stop and leaves nothing undone: it leads no more, or has led for long enough, and the
     /// store has all writes.
     fn may_stop(&self) -> bool {
-        let Some(until) = self.work.stops else { return false };
-        let leads = self.monitor.status.role == Role::Leader && Instant::now() < until;
-        self.work.paused || self.executor.broken().is_some() || !leads && self.work.unwritten.is_empty()
+        let is_stuck = self.work.paused || self.executor.broken().is_some();
+        self.work.stops.is_some() && is_stuck || self.is_leaving() && self.work.unwritten.is_empty()
+    }
+
+    /// Whether it only waits for its disk before it stops. It takes no new work then, or a busy node would never stop.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.work.stops.is_some_and(|until| self.monitor.status.role != Role::Leader || Instant::now() >= until)
     }
 
     /// Transfers leadership if this node leads and has a successor.
@@ -171,6 +185,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     fn on_made(&mut self, made: Made) {
+        self.work.snapshotting = false;
         match made {
             Ok((since, made)) => {
                 self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
@@ -190,6 +205,7 @@ impl<P: Native> EventLoop<P> {
             }
         }
         for state in self.executor.output.snapshots.drain(..) {
+            self.work.snapshotting = true;
             let (made, disk) = (self.made.clone(), self.disk.clone());
             tokio::task::spawn_blocking(move || {
                 let snapshot = state.make().ok_or_else(|| "the node can read its last snapshot".to_owned());

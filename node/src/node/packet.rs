@@ -40,7 +40,9 @@ impl<M: Serialize> Packet<M> {
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         match postcard::from_bytes(packet) {
+            _ if self.is_leaving() => {}
             Ok(Packet::Message(sequence, message)) => {
+                self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
             }
             Ok(Packet::Requests(bundle)) => self.executor.on_bundles(from, vec![bundle]),
@@ -77,14 +79,18 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Only Raft repairs a log, and its peers do not lie. So a Byzantine node spends no time on this.
+    /// Only Raft repairs a log, and its peers do not lie. Encoding a large image would cost a leader its term, so another
+    /// thread does it.
     fn send_part(&mut self, to: NodeId, offset: u64) {
-        let (Some(peers), None) = (&self.peers, &self.signer) else { return };
-        let made = self.clock.now().mono;
-        let encode = || (made, postcard::to_allocvec(&self.executor.image()).unwrap_or_default().into());
-        let (made, image) = self.work.image.get_or_insert_with(encode);
-        let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
-        let data = image.slice(start..image.len().min(start + PART_BYTES));
-        peers.send(to, Packet::<P::Message>::Part { made: *made, offset, total: image.len() as u64, data }.encode());
+        let (Some(peers), None) = (self.peers.clone(), &self.signer) else { return };
+        let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();
+        let image = encoded.get().is_none().then(|| self.executor.image());
+        tokio::task::spawn_blocking(move || {
+            let encode = || image.and_then(|image| postcard::to_allocvec(&image).ok()).unwrap_or_default().into();
+            let image = encoded.get_or_init(encode);
+            let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
+            let data = image.slice(start..image.len().min(start + PART_BYTES));
+            peers.send(to, Packet::<P::Message>::Part { made, offset, total: image.len() as u64, data }.encode());
+        });
     }
 }

@@ -6,13 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::entry::{EntryKind, Proposal};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_core::types::{LogIndex, Mono, Span};
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 use tokio::sync::oneshot;
 
 use super::life::EventLoop;
@@ -26,7 +27,7 @@ use crate::protocols::Native;
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 
 /// A node that is full makes a snapshot this often, if it has applied anything.
-const RELIEF_EVERY: Span = Span::from_secs(10);
+const RELIEF_EVERY: Span = Span::from_secs(2);
 
 /// A bundle or a run of commits takes no more commands beyond this many bytes.
 const RUN_BYTES: usize = 1 << 20;
@@ -63,10 +64,15 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
+    fn other_leader(&self) -> Option<NodeId> {
+        self.monitor.status.leader.filter(|leader| *leader != self.node)
+    }
+
     /// Why the node takes no request now.
     fn refusal(&self) -> Option<ProposeError> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
+            None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
             None => self.gateway.is_full().then_some(ProposeError::Overloaded),
         }
     }
@@ -139,11 +145,13 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
         // Only a snapshot frees the log, and shows that deletes have shrunk the state.
-        if self.is_full() && now >= self.work.next_relief {
+        let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
+        let relieves = self.is_full() && now >= self.work.next_relief;
+        if !self.work.snapshotting && (relieves || self.log_limit.is_some_and(is_long)) {
             self.work.next_relief = now + RELIEF_EVERY;
             self.executor.on_snapshot_asked();
         }
-        self.work.image.take_if(|(made, image)| *made + image_lifetime(image.len()) < now);
+        self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
         if self.signer.is_some() {
             let interval = u64::try_from(self.patience.as_micros() * 2 / 3).unwrap_or(u64::MAX);
             let late = self.gateway.repeat(now, Span(interval));
@@ -155,6 +163,11 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn answer(&mut self, now: Mono) {
         let mut answers = std::mem::take(&mut self.executor.output.answers);
         for answer in answers.drain(..) {
+            // Other replicas may hold a request that this one has no room for. It waits, and the sweep repeats it.
+            if self.signer.is_some() && answer.outcome == Outcome::Overloaded {
+                self.executor.on_answer_taken(answer.id);
+                continue;
+            }
             let term_at = |index| self.executor.log().term_at(index);
             match self.gateway.answer((answer.client, answer.number), &answer.outcome, term_at) {
                 None if self.peers.is_none() => self.answer_by_relay(answer),
@@ -211,6 +224,10 @@ impl<P: Native> EventLoop<P> {
         !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
     }
 
+    fn snapshot_index(&self) -> LogIndex {
+        self.executor.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
+    }
+
     fn snapshot_bytes(&self) -> u64 {
         self.executor.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64)
     }
@@ -220,8 +237,9 @@ impl<P: Native> EventLoop<P> {
         Observed {
             status: self.executor.status(),
             last_index: self.executor.log().last_index(),
+            catching_up_to: self.work.target.filter(|target| *target > self.executor.applied()),
             members: self.executor.members().clone(),
-            snapshot_index: self.executor.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            snapshot_index: self.snapshot_index(),
             snapshot_bytes: self.snapshot_bytes(),
             pending: self.gateway.len() as u64,
             disk_wait: Duration::from_micros(waited.0),
@@ -232,6 +250,6 @@ impl<P: Native> EventLoop<P> {
 }
 
 /// How long an image stays available: two seconds, and the time to fetch it at 10 MB a second.
-fn image_lifetime(bytes: usize) -> Span {
-    Span(2_000_000 + bytes as u64 / 10)
+fn image_lifetime(encoded: Option<&Bytes>) -> Span {
+    encoded.map_or(Span::from_secs(60), |encoded| Span(2_000_000 + encoded.len() as u64 / 10))
 }

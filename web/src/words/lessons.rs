@@ -29,7 +29,7 @@ pub mod lesson {
     /// It came so.
     pub const RIGHT: &str = "✓ Right.";
     /// It came otherwise.
-    pub const OTHERWISE: &str = "✕ Something else happens in this run.";
+    pub const OTHERWISE: &str = "✕ The run shows the answer with the tick.";
     /// The run was changed, and nothing of it came.
     pub const NONE_CAME: &str = "None of these happens in this run.";
     /// To the page before.

@@ -63,3 +63,44 @@ async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
     assert_eq!(read.value.as_deref(), Some("kept"));
     assert!(read.index.0 > written + (1 << 32));
 }
+
+#[tokio::test]
+async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
+        let cluster = Cluster::start(1, protocol, |config| config.consensus.snapshot_bytes = Some(100_000)).await;
+        cluster.leader().await;
+        let value = "v".repeat(10_000);
+        for _ in 0..12 {
+            cluster.ask(0, "PUT /kv/x", &value).await;
+        }
+        let node = cluster.daemons[0].as_ref().unwrap().node();
+        until(async || node.observe().await.filter(|now| now.snapshot_index.0 > 0)).await;
+        let session = cluster.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+        for number in 2..12 {
+            let headers =
+                [bearer(&cluster.admin), ("session", session.clone()), ("request-number", number.to_string())];
+            let read = send(cluster.url(0), "POST /raft/propose", &headers, r#"{"get":{"key":"x"}}"#).await;
+            assert_eq!(read.json["value"], value);
+        }
+        assert!(cluster.ask(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap() < 50_000);
+    }
+}
+
+#[tokio::test]
+async fn a_restarted_follower_is_ready_only_after_it_has_caught_up_and_stops_under_load() {
+    let mut cluster = Cluster::of(3).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    cluster.stop(follower).await;
+    let mut client = cluster.client();
+    client.set("missed", "1", None).await.unwrap();
+    cluster.configs[follower].node.allow_faults = true;
+    cluster.daemons[follower] = Some(Daemon::start(cluster.configs[follower].clone()).await.unwrap());
+    cluster.ask(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
+    until(async || (cluster.ask(follower, "GET /ready", "").await.status == 200).then_some(())).await;
+    assert_eq!(cluster.ask(follower, "GET /kv/missed?consistency=stale", "").await.status, 200);
+    let load = tokio::spawn(async move { while client.set("load", "", None).await.is_ok() {} });
+    until(async || (cluster.ask(follower, "GET /kv/load?consistency=stale", "").await.status == 200).then_some(()))
+        .await;
+    tokio::time::timeout(PATIENCE, cluster.stop(follower)).await.expect("it stops although appends go on");
+    load.abort();
+}
