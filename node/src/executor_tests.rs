@@ -3,6 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use quorumscope_core::entry::{Class, Tags};
+use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{
@@ -151,16 +152,20 @@ fn with_snapshots_a_log_that_would_be_full_goes_on_and_a_restart_finds_the_state
     let mut node = Node::start(&config, N1, &image, 7, clock, None, true);
     node.on_timeout_asked();
     sync(&mut node, &mut image);
-    let payload = Bytes::from(vec![0; quorumscope_core::wire::MAX_OPERATION_BYTES]);
-    for number in 1..2_000 {
-        let proposal = Proposal { number: RequestNumber(number), payload: payload.clone(), ..open_session() };
+    let mut states = Vec::new();
+    node.on_request(request_id(0), open_session());
+    for number in 2..2_000 {
+        let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
+        let (client, acknowledged) = (ClientId(1), RequestNumber(number - 1));
+        let proposal = Proposal::operation(client, RequestNumber(number), LogIndex(2), acknowledged, set);
         node.on_request(request_id(number), proposal);
         let (_, answers) = sync(&mut node, &mut image);
+        states.push(node.report().state);
         let answered = |answer: &Answer| answer.outcome != Outcome::Overloaded;
         assert!(answers.iter().any(answered), "request {number}");
         if let Some(state) = node.output.snapshots.pop() {
             let made = state.make().expect("the last snapshot is readable");
-            assert_eq!((made.index, made.digest), node.report().state, "the rebuilt state is the node's");
+            assert!(states.contains(&(made.index, made.digest)), "the rebuilt state is the node's");
             node.on_snapshot_made(made);
             sync(&mut node, &mut image);
         }
