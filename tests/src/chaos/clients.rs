@@ -1,6 +1,6 @@
 //! The clients of a chaos run and what they record.
 //!
-//! A [`Client`] sets, deletes and reads a few shared keys, and a [`Recorder`] keeps that history. The [`Ledger`] has one
+//! A [`Client`] sets, deletes and reads a few shared keys, and a [`Recorder`] keeps that history. The `UniqueWrites` has one
 //! writer of unique keys for each node. A paused leader therefore cannot hide that another node takes writes again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -185,7 +185,7 @@ impl Client {
 
 /// The acknowledged writes of unique keys in one round.
 #[derive(Debug)]
-pub(super) struct Ledger {
+pub(super) struct UniqueWrites {
     round: usize,
     acknowledged: Mutex<Vec<Acknowledged>>,
 }
@@ -198,7 +198,7 @@ struct Acknowledged {
     ended: Instant,
 }
 
-impl Ledger {
+impl UniqueWrites {
     pub(super) fn new(round: usize) -> Self {
         Self { round, acknowledged: Mutex::default() }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::clients::Ledger;
+use super::clients::UniqueWrites;
 use super::{Draw, Report};
 use crate::cluster::Cluster;
 use crate::{PATIENCE, eventually};
@@ -79,7 +79,7 @@ impl Fault {
 pub(super) struct Nemesis<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) draw: &'a mut Draw,
-    pub(super) ledger: &'a Ledger,
+    pub(super) unique: &'a UniqueWrites,
     pub(super) report: &'a mut Report,
     pub(super) hold: Duration,
 }
@@ -135,7 +135,7 @@ impl Nemesis<'_> {
         let now = Instant::now();
         eventually(&format!("the cluster acknowledges a write {when}"), || {
             self.cluster.assert_alive();
-            self.ledger.first_after(now)
+            self.unique.first_after(now)
         })
     }
 
@@ -158,7 +158,7 @@ impl Nemesis<'_> {
 
     /// Starts nodes. Measures until each is ready and has applied all that was acknowledged before its start.
     fn recover(&mut self, fault: Fault, nodes: &[u16]) {
-        let (start, index, mut waiting) = (Instant::now(), self.ledger.index(), nodes.to_vec());
+        let (start, index, mut waiting) = (Instant::now(), self.unique.index(), nodes.to_vec());
         nodes.iter().for_each(|node| self.cluster.start(*node));
         eventually(&format!("the nodes {nodes:?} are ready and have applied {index}"), || {
             self.cluster.assert_alive();

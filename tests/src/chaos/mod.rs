@@ -20,7 +20,7 @@ use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use crate::cluster::{Cluster, Plan};
-use clients::{Client, Ledger, Recorder, Style};
+use clients::{Client, Recorder, Style, UniqueWrites};
 pub use faults::Fault;
 use faults::Nemesis;
 pub use report::Report;
@@ -105,17 +105,17 @@ pub fn run(settings: &Settings<'_>) -> Report {
         let fault = deck.swap_remove(draw.below(deck.len()));
         report.rounds += 1;
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
-        let ledger = Ledger::new(report.rounds);
+        let unique = UniqueWrites::new(report.rounds);
         let nemesis = Nemesis {
             cluster: &mut cluster,
             draw: &mut draw,
-            ledger: &ledger,
+            unique: &unique,
             report: &mut report,
             hold: settings.hold,
         };
         round(nemesis, fault, &mut clients);
-        let pairs = ledger.pairs();
-        cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, ledger.index(), &pairs));
+        let pairs = unique.pairs();
+        cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, unique.index(), &pairs));
         written.extend(pairs);
         if deck.is_empty() {
             report.passes += 1;
@@ -133,7 +133,7 @@ pub fn run(settings: &Settings<'_>) -> Report {
 
 /// Runs the clients through one fault and checks their history.
 fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
-    let (recorder, stop, ledger) = (Recorder::default(), AtomicBool::new(false), nemesis.ledger);
+    let (recorder, stop, unique) = (Recorder::default(), AtomicBool::new(false), nemesis.unique);
     let keys: Vec<_> = (1..=3).map(|key| format!("shared/{}/{key}", nemesis.report.rounds)).collect();
     let stopped = || stop.load(Ordering::Relaxed);
     // Under the Byzantine protocols every node takes writes, and each costs signatures.
@@ -145,7 +145,7 @@ fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
         }
         for node in nemesis.cluster.nodes() {
             let connection = nemesis.cluster.connect(node, clients::TIMEOUT);
-            scope.spawn(move || ledger.write(node, connection, pace, stopped));
+            scope.spawn(move || unique.write(node, connection, pace, stopped));
         }
         nemesis.strike(fault);
     });
@@ -161,5 +161,5 @@ fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
     let (answered, open) = recorder.counts();
     report.answered += answered;
     report.open += open;
-    report.kinds.entry(fault).or_default().pauses.push(ledger.longest_pause());
+    report.kinds.entry(fault).or_default().pauses.push(unique.longest_pause());
 }
