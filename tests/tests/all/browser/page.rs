@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use fantoccini::actions::{InputSource as _, KeyAction, KeyActions, MOUSE_BUTTON_LEFT, MouseActions, PointerAction};
 use fantoccini::elements::Element;
 use fantoccini::error::CmdError;
+use fantoccini::key::Key;
 use fantoccini::wd::WebDriverCompatibleCommand;
 use fantoccini::{Client, ClientBuilder, Locator};
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -246,7 +247,12 @@ impl Page {
 
     /// Clicks the control of this name.
     pub async fn click(&self, name: &str) {
-        self.click_on(&format!("[data-testid=\"{name}\"]")).await;
+        let selector = format!("[data-testid=\"{name}\"]");
+        // The panels of a live cluster change their height all the time, so a pointer can miss. A key cannot.
+        if self.read("return document.querySelector('[data-testid=live]:not(.gone)') !== null").await {
+            return self.patiently(&selector, async |element| element.send_keys(&Key::Enter).await).await;
+        }
+        self.click_on(&selector).await;
     }
 
     /// Copies a link to what is seen, by the dialog for it.
