@@ -56,10 +56,11 @@ function shell({ code }) {
 /** Runs the commands of a page about real nodes in one shell. A command that ends in `&` is awaited until it serves. */
 function session(path, examples) {
   const serve = `serve() {
-    "$@" >"$((++n)).out" 2>&1 &
+    n=$((n + 1))
+    "$@" >"$n.out" 2>&1 &
     until grep -qs 'Try,\\|"started"' "$n.out"; do kill -0 $! || { cat "$n.out"; exit 1; }; sleep 0.1; done
   }`;
-  const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail "));
+  const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail --retry 9 "));
   const script = ["set -ex", "trap 'kill $(jobs -p); wait' EXIT", serve, ...commands].join("\n");
   const folder = join(cwd, path);
   mkdirSync(folder, { recursive: true });
