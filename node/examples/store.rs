@@ -59,7 +59,7 @@ fn main() -> Result<()> {
     drop(log);
     let (mut store, began) = (DiskStore::<HardState>::new(settings), Instant::now());
     let image = store.open()?;
-    println!("opened {megabytes} MB with {} entries in {:.2?}, from the page cache", image.log.len(), began.elapsed());
+    println!("opened {megabytes} MB with {} entries in {:.2?}", image.log.len(), began.elapsed());
     Ok(())
 }
 

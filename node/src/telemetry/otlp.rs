@@ -38,7 +38,6 @@ const ERROR: u8 = 2;
 struct Exporter {
     context: Context,
     endpoint: String,
-    connection: Option<Connection>,
     meter: Meter,
     started_us: u64,
     /// Makes this process's ids differ from those of other nodes and earlier runs.
@@ -53,7 +52,7 @@ pub async fn export(context: Context, mut spans: mpsc::Receiver<Span>) {
         return std::future::pending().await;
     };
     let (meter, started_us, ids) = (Meter::new(), unix_now_us(), RandomState::new());
-    let mut exporter = Exporter { context, endpoint, connection: None, meter, started_us, ids, spans_sent: 0 };
+    let mut exporter = Exporter { context, endpoint, meter, started_us, ids, spans_sent: 0 };
     let (mut failing, mut round) = (false, 0);
     loop {
         tokio::time::sleep(if failing { PATIENCE } else { SPAN_INTERVAL }).await;
@@ -72,30 +71,28 @@ pub async fn export(context: Context, mut spans: mpsc::Receiver<Span>) {
 
 impl Exporter {
     async fn send(&mut self, spans: &[Span], with_metrics: bool) -> Result<(), String> {
-        if !with_metrics && spans.is_empty() {
-            return Ok(());
-        }
-        let mut connection = match self.connection.take().filter(Connection::is_open) {
-            Some(connection) => connection,
-            None => Connection::open(&self.endpoint, None).await.map_err(|error| error.to_string())?,
-        };
         let (resource, scope) =
             (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
         if !spans.is_empty() {
             let spans: Vec<_> = spans.iter().map(|span| self.span(span)).collect();
             let scopes = json!([{ "scope": scope, "spans": spans }]);
             let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": scopes }] });
-            post(&mut connection, "/v1/traces", &body).await?;
+            self.post("/v1/traces", &body).await?;
         }
         if with_metrics && let Some(now) = self.context.node.observe().await {
             let times = (self.started_us, unix_now_us());
             let metrics: Vec<_> = self.meter.read(&self.context, &now).iter().map(|row| metric(row, times)).collect();
             let scopes = json!([{ "scope": scope, "metrics": metrics }]);
             let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
-            post(&mut connection, "/v1/metrics", &body).await?;
+            self.post("/v1/metrics", &body).await?;
         }
-        self.connection = Some(connection);
         Ok(())
+    }
+
+    /// A collector may close its connection after each answer, so every request gets a new one.
+    async fn post(&self, path: &str, body: &Json) -> Result<(), String> {
+        let mut connection = Connection::open(&self.endpoint, None).await.map_err(|error| error.to_string())?;
+        post(&mut connection, path, body).await
     }
 
     fn resource(&self) -> Json {

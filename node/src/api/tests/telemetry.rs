@@ -27,7 +27,8 @@ async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
         Ok::<_, Infallible>(hyper::Response::new("{}".to_owned()))
     });
     while let Ok((stream, _)) = listener.accept().await {
-        drop(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await);
+        // Some collectors close the connection after each answer.
+        drop(http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await);
     }
 }
 
