@@ -11,17 +11,32 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 9] = [
+const ARROWS: [(&str, &[&str]); 12] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
+    ("quorumscope-story", &[]),
+    ("quorumscope-import", &["quorumscope-core", "quorumscope-lab", "quorumscope-story"]),
+    ("quorumscope-federation", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
-    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
+    (
+        "quorumscope-web",
+        &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story", "quorumscope-import"],
+    ),
     ("quorumscope-relay", &["quorumscope-core"]),
     ("quorumscope-node", &["quorumscope-core"]),
     (
         "quorumscope",
-        &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-node", "quorumscope-relay"],
+        &[
+            "quorumscope-core",
+            "quorumscope-lab",
+            "quorumscope-figure",
+            "quorumscope-node",
+            "quorumscope-relay",
+            "quorumscope-story",
+            "quorumscope-import",
+            "quorumscope-federation",
+        ],
     ),
     ("xtask", &[]),
 ];

@@ -1,0 +1,1 @@
+//! Agents that survive their machines.

@@ -1,0 +1,1 @@
+//! Opens logs, traces, histories and counterexamples of other systems as stories.
