@@ -1,0 +1,139 @@
+// Does `quorumscope open` name the true cause of a leader change? (`cargo xtask etcd-causes` calls this.)
+// Makes incidents on real etcd (incident.mjs), gives `open` the logs alone, and compares its answer with the truth.
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import { isolated, UNSHARE } from "./network.mjs";
+
+/** Each fault, and the cause that a story must give for it. */
+const CAUSES = {
+  killed: "process_ended",
+  paused: "paused",
+  "slow-disk": "slow_disk",
+  "cut-one-way": "one_way_cut",
+  "cut-both-ways": "network_cut",
+  transfer: "transfer",
+  restarted: "shutdown",
+  removed: "configuration_change",
+};
+const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2", nft: "nftables", strace: "strace" };
+/** A fault does not always end a leader's term. Such a run shows nothing, so it is made again. */
+const ATTEMPTS = 3;
+
+const USAGE = `Usage: cargo xtask etcd-causes [OPTIONS]
+  --binary FILE   The quorumscope to judge; without it, the runs are only made
+  --runs N        Runs of each cause [5]
+  --causes A,B    Some of ${Object.keys(CAUSES).join(", ")}
+  --etcd FILE     The etcd to start [etcd]
+  --text          Use the text logger, the default of etcd 3.4
+  --jobs N        Clusters at once [2]
+  --keep FOLDER   Keep the runs there; runs that it has already are not made again
+  --judge FOLDER  Make nothing, and judge all runs below this folder`;
+
+function fail(sentence) {
+  console.error(sentence);
+  process.exit(2);
+}
+
+function readOptions() {
+  const text = fallback => ({ type: "string", ...(fallback && { default: fallback }) });
+  const flag = { type: "boolean" };
+  const options = { binary: text(), runs: text("5"), causes: text(Object.keys(CAUSES).join()), etcd: text("etcd") };
+  Object.assign(options, { text: flag, jobs: text("2"), keep: text(), judge: text(), help: flag });
+  try {
+    return parseArgs({ options }).values;
+  } catch (error) {
+    fail(`${error.message}\n${USAGE}`);
+  }
+}
+
+function checkMachine(etcd) {
+  const missing = Object.entries({ ...PACKAGES, [etcd]: "etcd-server" })
+    .filter(([program]) => spawnSync(program, ["--version"]).error)
+    .map(([program, name]) => `${program} is missing: install Debian's package ${name}.`);
+  if (missing.length) fail(missing.join("\n"));
+  if (spawnSync("unshare", [...UNSHARE, "true"]).status !== 0) {
+    fail("This system allows no user namespaces: allow them, or run as root.");
+  }
+}
+
+async function make(root, options) {
+  const causes = options.causes.split(",");
+  if (!causes.every(cause => cause in CAUSES) || !(options.runs >= 1 && options.jobs >= 1)) fail(USAGE);
+  checkMachine(options.etcd);
+  const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
+  const runs = Array.from({ length: options.runs }, (_, index) =>
+    causes.map(cause => ({ cause, number: `${index + 1}`, folder: join(root, `${cause}-${index + 1}`) })),
+  ).flat();
+  const queue = runs.values();
+  const work = async () => {
+    for (const { cause, number, folder } of queue) {
+      for (let attempt = 1; !existsSync(join(folder, "truth.json")); attempt++) {
+        if (attempt > ATTEMPTS) fail(`${cause}, run ${number}, failed ${ATTEMPTS} times: see the logs in ${folder}.`);
+        console.error(`${cause}, run ${number}${attempt > 1 ? ", again" : ""}`);
+        rmSync(folder, { recursive: true, force: true });
+        mkdirSync(folder, { recursive: true });
+        await isolated(script, [folder, cause, number, options.etcd, ...(options.text ? [] : ["--logger=zap"])]);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: options.jobs }, work));
+  return runs.map(run => run.folder);
+}
+
+/** The verdict on one run, and what `open` said. */
+function judge(binary, folder, truth) {
+  const logs = readdirSync(folder).filter(name => name.endsWith(".log"));
+  // The folder's name tells the cause, so `open` gets the bare names of the files.
+  const opened = spawnSync(binary, ["open", "--json", ...logs], { cwd: folder, maxBuffer: Infinity });
+  if (opened.error) fail(`Cannot run ${binary}: ${opened.error.message}`);
+  if (opened.status !== 0) return ["wrong", `exit code ${opened.status} ${opened.stderr}`.trim()];
+  const { leaders, lanes } = JSON.parse(opened.stdout);
+  const hit = leaders.find(({ term }) => term === truth.term);
+  const lane = lanes[hit?.leader];
+  if (!lane || (lane.name !== truth.leader && ![lane.name, lane.id].includes(truth.leader_id))) {
+    return ["wrong", `it does not show ${truth.leader} as the leader of term ${truth.term}`];
+  }
+  if (!hit.ending) return ["wrong", `it shows no end of term ${truth.term}`];
+  const { cause, sure } = hit.ending;
+  const said = `${sure ? "" : "probably "}${cause}`;
+  if (cause === CAUSES[truth.cause]) return [sure ? "right" : "unsure", said];
+  // "network_cut" also stands for a cut whose direction the logs do not tell.
+  if (cause === "unknown" || (cause === "network_cut" && truth.cause === "cut-one-way")) return ["unsure", said];
+  return ["wrong", said];
+}
+
+/** Prints the table and each run that is not right. Returns whether none is wrong. */
+function report(binary, folders) {
+  const table = {};
+  for (const folder of folders) {
+    const truth = JSON.parse(readFileSync(join(folder, "truth.json")));
+    const [verdict, said] = judge(binary, folder, truth);
+    (table[truth.cause] ??= { right: 0, unsure: 0, wrong: 0 })[verdict]++;
+    if (verdict !== "right") console.log(`${verdict}: ${folder} (${truth.detail}; term ${truth.term}): ${said}`);
+  }
+  console.log("\n| cause | right | unsure | wrong |\n| --- | --- | --- | --- |");
+  for (const [cause, row] of Object.entries(table)) console.log(`| ${cause} | ${Object.values(row).join(" | ")} |`);
+  return Object.values(table).every(row => row.wrong === 0);
+}
+
+function keptRuns(root) {
+  const files = existsSync(root) ? readdirSync(root, { recursive: true }) : [];
+  const truths = files.filter(file => file.endsWith("truth.json")).sort();
+  if (!truths.length) fail(`${root} holds no run: make some with --keep.`);
+  return truths.map(file => dirname(join(root, file)));
+}
+
+const options = readOptions();
+if (options.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
+if (!options.binary && !options.keep) fail(`Give --binary or --keep.\n${USAGE}`);
+const root = resolve(options.judge ?? options.keep ?? mkdtempSync(join(tmpdir(), "etcd-causes-")));
+const folders = options.judge ? keptRuns(root) : await make(root, options);
+if (options.binary && !report(resolve(options.binary), folders)) process.exit(1);
+if (!options.judge && !options.keep) rmSync(root, { recursive: true });

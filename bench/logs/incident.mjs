@@ -1,0 +1,140 @@
+// node incident.mjs FOLDER CAUSE NUMBER ETCD [ETCD'S OPTIONS…] (causes.mjs calls this, in namespaces of its own)
+// Starts three members of etcd under a light load, injects one fault into the leader, heals it, and leaves the logs and
+// truth.json in FOLDER. The truth names the leader and the term, because a busy machine also elects by chance.
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { eventually, machines } from "./network.mjs";
+
+/** etcd removes a member only if the others have been connected for five seconds. */
+const SETTLE_MS = 6000;
+/** How long faults last, by the run's number. etcd notices a silent connection after five seconds: some end before. */
+const HOLDS_MS = [8000, 12_000, 4000, 20_000, 6000];
+const SYNC_DELAYS_MS = [3100, 4000, 2600, 6000, 3500];
+const WRITE_EVERY_MS = 200;
+
+/**
+ * TCP needs both directions, so "one way" has two meanings. A firewall rule blocks the connections that one side opens,
+ * and the other side's connections work. A broken link drops one direction's packets, and soon stalls all connections.
+ */
+const ONE_WAY = [
+  ["connections to the leader", { input: "tcp dport 2380" }],
+  ["connections from the leader", { output: "tcp dport 2380" }],
+  ["packets to the leader", { input: "" }],
+  ["packets from the leader", { output: "" }],
+];
+
+const [folder, cause, number, etcd, ...options] = process.argv.slice(2);
+const pick = choices => choices[(number - 1) % choices.length];
+const members = machines(folder);
+
+function start(member) {
+  const [peer, client] = [`http://${member.ip}:2380`, `http://${member.ip}:2379`];
+  const settings = {
+    name: member.name,
+    "data-dir": `/run/${member.name}`, // In memory, so that only the injected delay makes a disk slow.
+    "listen-peer-urls": peer,
+    "initial-advertise-peer-urls": peer,
+    "listen-client-urls": client,
+    "advertise-client-urls": client,
+    "initial-cluster": members.map(({ name, ip }) => `${name}=http://${ip}:2380`).join(),
+    "initial-cluster-token": `cluster-${began}`,
+  };
+  member.start(etcd, [...Object.entries(settings).map(([name, value]) => `--${name}=${value}`), ...options]);
+}
+
+async function call(member, path, body) {
+  const request = body && { method: "POST", body: JSON.stringify(body) };
+  const answer = await fetch(`http://${member.ip}:2379${path}`, { ...request, signal: AbortSignal.timeout(5000) });
+  if (!answer.ok) throw new Error(`${path}: ${await answer.text()}`);
+  return answer.json();
+}
+
+/** The leader and the term on which all of `some` agree. */
+async function agreed(some) {
+  const states = await Promise.all(some.map(async member => (await call(member, "/debug/vars"))["raft.status"]));
+  states.forEach((state, index) => (some[index].id = state.id));
+  const [{ lead, term }] = states;
+  const leader = some.find(member => member.id === lead);
+  return leader && states.every(state => state.lead === lead && state.term === term) && { leader, term };
+}
+
+const decimal = member => BigInt(`0x${member.id}`).toString();
+
+function cut(leader, detail, rules) {
+  leader.drop(rules);
+  return { detail, heal: () => leader.heal() };
+}
+
+async function stop(leader, signal) {
+  leader.process.kill(signal);
+  await leader.ended;
+  return { detail: signal, heal: () => start(leader) };
+}
+
+/** Each injects its fault, and returns a description and the cure. */
+const FAULTS = {
+  killed: leader => stop(leader, "SIGKILL"),
+  restarted: leader => stop(leader, "SIGTERM"),
+  paused(leader) {
+    leader.process.kill("SIGSTOP");
+    return { detail: "SIGSTOP", heal: () => leader.process.kill("SIGCONT") };
+  },
+  "slow-disk"(leader) {
+    const delay = pick(SYNC_DELAYS_MS);
+    const words = ["-qq", "-f", "-o/dev/null", "-etrace=fdatasync", `-einject=fdatasync:delay_enter=${delay}ms`];
+    const strace = spawn("strace", [...words, `-p${leader.process.pid}`], { stdio: "inherit" });
+    const ended = once(strace, "exit");
+    return { detail: `each fdatasync takes ${delay} ms`, heal: () => (strace.kill(), ended) };
+  },
+  "cut-one-way": leader => cut(leader, ...pick(ONE_WAY)),
+  "cut-both-ways": leader => cut(leader, "all packets", { input: "", output: "" }),
+  async transfer(leader, [next]) {
+    await call(leader, "/v3/maintenance/transfer-leadership", { targetID: decimal(next) });
+    return { detail: `to ${next.name}` };
+  },
+  async removed(leader, [other]) {
+    const asked = pick([other, leader]);
+    // A leader that removes itself may end before it answers. The election shows whether the call worked.
+    await call(asked, "/v3/cluster/member/remove", { ID: decimal(leader) }).catch(() => {});
+    return { detail: `through ${asked.name}`, gone: true };
+  },
+};
+
+const began = Date.now();
+// The member that starts first tends to lead. It changes with the run.
+for (const index of members.keys()) start(members[(index + Number(number) - 1) % members.length]);
+await eventually("the cluster has a leader", () => agreed(members));
+let writes = 0;
+setInterval(() => {
+  const put = { key: btoa(`/registry/leases/node-${writes % 7}`), value: btoa(`renewed ${writes}`) };
+  call(members[writes++ % members.length], "/v3/kv/put", put).catch(() => {});
+}, WRITE_EVERY_MS);
+await sleep(SETTLE_MS);
+
+const { leader, term } = await eventually("the members agree", () => agreed(members));
+const others = members.filter(member => member !== leader);
+const at = new Date();
+const fault = await FAULTS[cause](leader, others);
+const next = await eventually("another member leads", () => agreed(others));
+if (fault.heal) await sleep(Math.max(0, at.getTime() + pick(HOLDS_MS) - Date.now()));
+await fault.heal?.();
+const healed = new Date();
+await eventually("the members agree again", () => agreed(fault.gone ? others : members));
+await sleep(3000);
+
+const truth = {
+  cause,
+  detail: fault.detail,
+  version: /[\d.]+/.exec(execFileSync(etcd, ["--version"], { encoding: "utf8" }))[0],
+  at,
+  healed,
+  leader: leader.name,
+  leader_id: leader.id,
+  term,
+  next_leader: next.leader.name,
+  next_term: next.term,
+};
+writeFileSync(`${folder}/truth.json`, `${JSON.stringify(truth, null, 2)}\n`);
+process.exit(0);

@@ -1,0 +1,71 @@
+// Three machines on one switch, made of network namespaces. Use it only in a process that `isolated` started: there it
+// needs no root, touches no real interface, and every server ends with that process.
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { openSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** How long any one step may take. Elections take seconds; the rest is for a busy machine. */
+const PATIENCE_MS = 40_000;
+
+export const UNSHARE = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
+
+/** Runs a script in namespaces of its own, and tells whether it succeeded. */
+export async function isolated(script, words) {
+  const child = spawn("unshare", [...UNSHARE, process.execPath, script, ...words], { stdio: "inherit" });
+  return (await once(child, "exit"))[0] === 0;
+}
+
+/** Asks until the answer is truthy. An error counts as "not yet". */
+export async function eventually(what, ask) {
+  for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(200)) {
+    const answer = await ask().catch(() => undefined);
+    if (answer) return answer;
+  }
+  throw new Error(`waited in vain until ${what}`);
+}
+
+const shell = script => execFileSync("sh", ["-ec", script], { stdio: ["ignore", "ignore", "inherit"] });
+
+class Machine {
+  constructor(number, folder) {
+    this.name = `m${number}`;
+    this.ip = `10.0.0.${10 + number}`;
+    this.log = openSync(`${folder}/${this.name}.log`, "a");
+    this.enter = `--net=/run/netns/${this.name}`;
+    shell(`ip netns add ${this.name}
+      ip link add ${this.name} type veth peer name eth0 netns ${this.name}
+      ip link set ${this.name} master switch up
+      nsenter ${this.enter} sh -ec 'ip link set lo up; ip address add ${this.ip}/24 dev eth0; ip link set eth0 up'`);
+  }
+
+  /** Starts the server. Its log grows over restarts. */
+  start(program, words) {
+    this.process = spawn("nsenter", [this.enter, program, ...words], { stdio: ["ignore", this.log, this.log] });
+    this.ended = once(this.process, "exit");
+  }
+
+  /** Drops packets from and to the other machines. Each side is an nftables match; "" matches all. Clients pass. */
+  drop({ input, output }) {
+    const chain = (hook, address, match) =>
+      match === undefined
+        ? ""
+        : `chain ${hook} { type filter hook ${hook} priority 0; ip ${address} 10.0.0.11-10.0.0.13 ${match} drop; }\n`;
+    const rules = `table ip cut {\n${chain("input", "saddr", input)}${chain("output", "daddr", output)}}`;
+    execFileSync("nsenter", [this.enter, "nft", rules]);
+  }
+
+  heal() {
+    execFileSync("nsenter", [this.enter, "nft", "delete table ip cut"]);
+  }
+}
+
+/** Makes the machines. They write their logs into `folder`. */
+export function machines(folder) {
+  shell(`mount -t tmpfs tmpfs /run
+    ip link set lo up
+    ip link add switch type bridge
+    ip address add 10.0.0.1/24 dev switch
+    ip link set switch up`);
+  return [1, 2, 3].map(number => new Machine(number, folder));
+}
