@@ -1,0 +1,26 @@
+//! Prints the report of some log files: `report [--json | --report] FILE…`.
+
+use std::fs::File;
+use std::io::{Read, Write};
+
+use quorumscope_story::{Logs, report};
+
+fn main() -> std::io::Result<()> {
+    let (flags, files): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|arg| arg.starts_with("--"));
+    let mut logs = Logs::default();
+    let mut chunk = vec![0; 1 << 16];
+    for name in files {
+        logs.begin_file(&name);
+        let mut file = File::open(name)?;
+        while let length @ 1.. = file.read(&mut chunk)? {
+            logs.push(&chunk[..length]);
+        }
+    }
+    let story = logs.finish();
+    let output = match flags.first().map(String::as_str) {
+        Some("--json") => serde_json::to_string(&story)?,
+        Some("--report") => report::markdown(&story),
+        _ => report::text(&story),
+    };
+    std::io::stdout().write_all(output.as_bytes())
+}

@@ -1,0 +1,275 @@
+//! Tells a story in words: the answer first, then the lines that prove it.
+//!
+//! A report stays short for any story. It says how much it leaves out; the JSON of the story holds the rest.
+
+mod render;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::render::Block;
+use crate::time::{self, count};
+use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, SpanKind, Story};
+
+/// The rows of a table or a list: about one screen.
+const MAX_ROWS: usize = 40;
+/// The changes that are told in full: a few screens, and at least one for each cause.
+const MAX_DETAILS: usize = 12;
+/// The lines quoted for one finding.
+const MAX_QUOTED: usize = 10;
+
+/// The report as Markdown.
+pub fn markdown(story: &Story) -> String {
+    render::markdown(&blocks(story))
+}
+
+/// The report for a terminal. It holds no control character but the line feed.
+pub fn text(story: &Story) -> String {
+    render::text(&blocks(story))
+}
+
+fn blocks(story: &Story) -> Vec<Block> {
+    let mut out = vec![Block::Paragraph(answer(story))];
+    if !story.lanes.is_empty() {
+        out.push(Block::Paragraph(scope(story)));
+    }
+    let mut section = |title: &str, body: Vec<Block>| {
+        if !body.is_empty() {
+            out.push(Block::Heading(2, title.to_owned()));
+            out.extend(body);
+        }
+    };
+    section("Causes", causes(story));
+    section("Leaders", leaders(story));
+    section("Why each leader stopped leading", changes(story));
+    section("Events", events(story));
+    section("Checks", checks(story));
+    section("Members", members(story));
+    section("What the input does not tell", list(&story.missing));
+    section("Problems with the input", list(&story.problems));
+    out
+}
+
+fn answer(story: &Story) -> String {
+    let broken = story.checks.iter().filter(|check| check.holds == Some(false));
+    let mut sentences: Vec<String> = broken.map(|check| format!("Violated: {}.", check.name)).collect();
+    if let Some(last) = story.leaders.last() {
+        let leader = format!("{}{}", name(story, last.leader), in_term(last));
+        sentences.push(match story.leaders.len() - 1 {
+            0 => format!("The only leader was {leader}."),
+            1 => format!("The leader changed once. The last leader was {leader}."),
+            n => format!("The leader changed {n} times. The last leader was {leader}."),
+        });
+        let causes = by_cause(story);
+        let listed: Vec<String> =
+            causes.iter().map(|(cause, all)| format!("{} ({})", cause.name(), all.len())).collect();
+        match endings(story).collect::<Vec<_>>()[..] {
+            [] => {}
+            [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
+            _ => sentences.push(format!("Causes: {}.", listed.join(", "))),
+        }
+    } else if sentences.is_empty() {
+        let held = story.checks.iter().filter(|check| check.holds == Some(true));
+        sentences.extend(held.map(|check| format!("Holds: {}.", check.name)));
+    }
+    if sentences.is_empty() {
+        let empty = story.lanes.is_empty() && story.marks.is_empty() && story.values.is_empty();
+        sentences.push(if empty { "The input tells no story." } else { "The input names no leader." }.to_owned());
+    }
+    if !story.problems.is_empty() {
+        sentences.push(format!("The input has {}; see the end.", count(story.problems.len(), "problem")));
+    }
+    sentences.join(" ")
+}
+
+fn scope(story: &Story) -> String {
+    let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
+        let n = story.lanes.iter().filter(|lane| lane.kind == kind).count();
+        if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
+    });
+    format!(
+        "Read {} ({}): {}from {} to {}{}.",
+        count(story.files.len(), "file"),
+        story.formats.join(", "),
+        lanes.concat(),
+        time::format(story.axis, story.begin),
+        time::format(story.axis, story.end),
+        if story.axis == Axis::Wall { " UTC" } else { "" },
+    )
+}
+
+fn endings(story: &Story) -> impl DoubleEndedIterator<Item = (&Leadership, &Ending)> {
+    story.leaders.iter().filter_map(|led| Some((led, led.ending.as_ref()?)))
+}
+
+/// The leaderships that each cause ended, the most frequent cause first.
+fn by_cause(story: &Story) -> Vec<(Cause, Vec<&Leadership>)> {
+    let mut causes = BTreeMap::<Cause, Vec<&Leadership>>::new();
+    for (led, ending) in endings(story) {
+        causes.entry(ending.cause).or_default().push(led);
+    }
+    let mut causes: Vec<_> = causes.into_iter().collect();
+    causes.sort_by_key(|(_, all)| Reverse(all.len()));
+    causes
+}
+
+/// The summary by cause, when the changes are too many to read one by one.
+fn causes(story: &Story) -> Vec<Block> {
+    if endings(story).count() <= MAX_DETAILS {
+        return Vec::new();
+    }
+    let mut rows = vec![head(&["cause", "times", "sure", "leaders", "latest"])];
+    for (cause, all) in by_cause(story) {
+        let sure = all.iter().filter(|led| led.ending.as_ref().is_some_and(|ending| ending.sure)).count();
+        let mut leaders = BTreeMap::<&str, usize>::new();
+        all.iter().for_each(|led| *leaders.entry(name(story, led.leader)).or_default() += 1);
+        let leaders: Vec<String> = leaders.iter().map(|(name, n)| format!("{name} ({n})")).collect();
+        let latest = all.iter().filter_map(|led| led.until).max().map(|at| time::format(story.axis, at));
+        let (times, sure) = (all.len().to_string(), sure.to_string());
+        rows.push(vec![cause.name().to_owned(), times, sure, leaders.join(", "), latest.unwrap_or_default()]);
+    }
+    vec![Block::Table(rows)]
+}
+
+fn leaders(story: &Story) -> Vec<Block> {
+    if story.leaders.is_empty() {
+        return Vec::new();
+    }
+    let mut rows = vec![head(&["term", "leader", "from", "led for", "ended by"])];
+    let skipped = story.leaders.len().saturating_sub(MAX_ROWS);
+    for led in &story.leaders[skipped..] {
+        let length = led.until.unwrap_or(story.end).saturating_sub(led.from);
+        rows.push(vec![
+            led.term.map_or("?".to_owned(), |term| term.to_string()),
+            name(story, led.leader).to_owned(),
+            time::format(story.axis, led.from),
+            match story.axis {
+                Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
+                Axis::Wall | Axis::Elapsed => time::duration(length),
+            },
+            match (&led.ending, led.until) {
+                (Some(ending), _) => verdict(ending),
+                (None, Some(_)) => "not told".to_owned(),
+                (None, None) => "(the input ends)".to_owned(),
+            },
+        ]);
+    }
+    [Block::Table(rows)].into_iter().chain(left_out(skipped, "earlier leader")).collect()
+}
+
+/// The latest change of each cause, then the latest of the others.
+fn changes(story: &Story) -> Vec<Block> {
+    let all: Vec<_> = endings(story).collect();
+    let mut seen = BTreeSet::new();
+    let mut chosen: Vec<usize> = (0..all.len()).rev().collect();
+    chosen.sort_by_cached_key(|&n| !seen.insert(all[n].1.cause));
+    chosen.truncate(MAX_DETAILS);
+    chosen.sort_unstable();
+    let (mut out, mut advised) = (Vec::new(), BTreeSet::new());
+    for &n in &chosen {
+        let (led, ending) = all[n];
+        let when = led.until.map(|at| format!(", {}", time::format(story.axis, at))).unwrap_or_default();
+        out.push(Block::Heading(3, format!("{}{}{when}: {}", name(story, led.leader), in_term(led), verdict(ending))));
+        out.push(Block::Paragraph(ending.explanation.clone()));
+        out.extend(quote(story, &ending.lines));
+        if !ending.next.is_empty() && advised.insert(&ending.next) {
+            out.push(Block::Paragraph(format!("Next: {}", ending.next)));
+        }
+    }
+    out.extend(left_out(all.len() - chosen.len(), "earlier change"));
+    out
+}
+
+/// The last events of a story that explains no change: a counterexample's steps, a quiet cluster's troubles.
+fn events(story: &Story) -> Vec<Block> {
+    let told = |kind| story.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
+    let marks: Vec<_> = story.marks.iter().filter(|mark| told(mark.kind)).collect();
+    if marks.is_empty() || endings(story).next().is_some() {
+        return Vec::new();
+    }
+    let skipped = marks.len().saturating_sub(MAX_ROWS);
+    let mut rows = vec![head(&["when", "where", "what"])];
+    rows.extend(marks[skipped..].iter().map(|mark| {
+        let times = if mark.count > 1 { format!(" ({} times)", mark.count) } else { String::new() };
+        let lane = mark.lane.map_or("", |lane| name(story, lane));
+        vec![time::format(story.axis, mark.at), lane.to_owned(), format!("{}{times}", mark.text)]
+    }));
+    [Block::Table(rows)].into_iter().chain(left_out(skipped, "earlier event")).collect()
+}
+
+fn checks(story: &Story) -> Vec<Block> {
+    let mut out = Vec::new();
+    for check in story.checks.iter().take(MAX_ROWS) {
+        let result = match check.holds {
+            Some(true) => "holds",
+            Some(false) => "is violated",
+            None => "is undecided",
+        };
+        let at = check.at.map(|at| format!(" at {}", time::format(story.axis, at))).unwrap_or_default();
+        out.push(Block::Paragraph(format!("The check of {} {result}{at}. {}", check.name, check.text)));
+        out.extend(quote(story, &check.lines));
+    }
+    out
+}
+
+/// Who is who, each clock, and how much trouble each member had. A column without content is left out.
+fn members(story: &Story) -> Vec<Block> {
+    let mut rows = vec![head(&["member", "id", "address", "clock ahead by", "slow", "contact", "down"])];
+    let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
+    for (id, lane) in lanes.take(MAX_ROWS) {
+        let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };
+        let marks = |kind| {
+            let marks = story.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
+            tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "event")
+        };
+        let clock =
+            lane.clock.map(|c| format!("{} ± {}", time::duration(c.ahead_us), time::duration(c.uncertainty_us)));
+        rows.push(vec![
+            lane.name.clone(),
+            lane.id.clone().unwrap_or_default(),
+            lane.address.clone().unwrap_or_default(),
+            clock.unwrap_or_default(),
+            marks(MarkKind::Slow),
+            marks(MarkKind::Contact),
+            tally(story.spans.iter().filter(|span| span.lane == id && span.kind == SpanKind::Down).count(), "time"),
+        ]);
+    }
+    let filled: Vec<usize> = (0..rows[0].len()).filter(|&n| rows[1..].iter().any(|row| !row[n].is_empty())).collect();
+    if filled.len() < 2 {
+        return Vec::new();
+    }
+    vec![Block::Table(rows.iter().map(|row| filled.iter().map(|&n| row[n].clone()).collect()).collect())]
+}
+
+fn list(sentences: &[String]) -> Vec<Block> {
+    let shown = (!sentences.is_empty()).then(|| Block::List(sentences.iter().take(MAX_ROWS).cloned().collect()));
+    shown.into_iter().chain(left_out(sentences.len().saturating_sub(MAX_ROWS), "more sentence")).collect()
+}
+
+fn quote(story: &Story, ids: &[LineId]) -> Option<Block> {
+    let lines = ids.iter().filter_map(|id| story.lines.get(id.0 as usize)).take(MAX_QUOTED);
+    let file = |n: u32| story.files.get(n as usize).map_or("?", String::as_str);
+    let lines: Vec<String> = lines.map(|line| format!("{}:{}: {}", file(line.file), line.number, line.text)).collect();
+    (!lines.is_empty()).then_some(Block::Quote(lines))
+}
+
+fn left_out(n: usize, noun: &str) -> Option<Block> {
+    (n > 0).then(|| Block::Paragraph(format!("This leaves out {}. The page and the JSON show all.", count(n, noun))))
+}
+
+fn verdict(ending: &Ending) -> String {
+    let doubt = if ending.sure || ending.cause == Cause::Unknown { "" } else { " (not sure)" };
+    format!("{}{doubt}", ending.cause.name())
+}
+
+fn head(titles: &[&str]) -> Vec<String> {
+    titles.iter().map(|&title| title.to_owned()).collect()
+}
+
+fn name(story: &Story, lane: LaneId) -> &str {
+    story.lanes.get(lane.0 as usize).map_or("?", |lane| &lane.name)
+}
+
+fn in_term(led: &Leadership) -> String {
+    led.term.map(|term| format!(" in term {term}")).unwrap_or_default()
+}

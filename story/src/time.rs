@@ -1,0 +1,64 @@
+//! Writes points and durations for people.
+
+use ::time::UtcDateTime;
+
+use crate::{At, Axis};
+
+/// A point on an axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
+pub fn format(axis: Axis, at: At) -> String {
+    match axis {
+        Axis::Wall => match UtcDateTime::from_unix_timestamp(at.div_euclid(1_000_000)) {
+            Ok(day) => format!("{:04}-{:02}-{:02} {}", day.year(), u8::from(day.month()), day.day(), of_day(at)),
+            Err(_) => format!("{at} µs"),
+        },
+        Axis::Elapsed => {
+            let (sign, ms) = (if at < 0 { "-" } else { "" }, at.unsigned_abs() / 1000);
+            format!("{sign}{}.{:03} s", ms / 1000, ms % 1000)
+        }
+        Axis::Step => format!("step {at}"),
+    }
+}
+
+/// The time of day of a point on [`Axis::Wall`]: `23:28:44.203` (UTC).
+pub fn of_day(at: At) -> String {
+    let ms = at.rem_euclid(86_400_000_000) / 1000;
+    format!("{:02}:{:02}:{:02}.{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
+}
+
+/// A duration in microseconds: `250 µs`, `12 ms`, `3.1 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
+pub fn duration(us: i64) -> String {
+    let (sign, us) = (if us < 0 { "-" } else { "" }, us.unsigned_abs());
+    let (tenths, s) = ((us + 50_000) / 100_000, (us + 500_000) / 1_000_000);
+    match us {
+        0 => "0 ms".to_owned(),
+        1..1000 => format!("{sign}{us} µs"),
+        1000..999_500 => format!("{sign}{} ms", (us + 500) / 1000),
+        999_500..59_950_000 => format!("{sign}{}.{} s", tenths / 10, tenths % 10),
+        _ if s < 3600 => format!("{sign}{} min {} s", s / 60, s % 60),
+        _ if s < 86_400 => format!("{sign}{} h {} min", s / 3600, s / 60 % 60),
+        _ => format!("{sign}{} d {} h", s / 86_400, s / 3600 % 24),
+    }
+}
+
+/// `1 line`, `2 lines`.
+pub(crate) fn count(n: usize, noun: &str) -> String {
+    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_axis_has_its_own_form() {
+        assert_eq!(format(Axis::Wall, 1_797_636_573_308_000), "2026-12-18 23:29:33.308");
+        assert_eq!(format(Axis::Elapsed, 12_345_678), "12.345 s");
+        assert_eq!(format(Axis::Step, 7), "step 7");
+    }
+
+    #[test]
+    fn a_duration_rounds_into_the_next_unit() {
+        let written = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(duration);
+        assert_eq!(written, ["250 µs", "1.0 s", "3.1 s", "1 min 0 s", "-2 h 5 min"]);
+    }
+}
