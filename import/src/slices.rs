@@ -1,0 +1,100 @@
+//! Cuts JSON and EDN text into its values without parsing them.
+//!
+//! A slice still knows its place in the file, so a finding can name its line. The scanner counts brackets and does not
+//! recurse, so any depth of nesting is safe. It accepts text that is cut off: the last value is then incomplete.
+
+/// The two notations. In JSON a colon separates; in EDN it begins a keyword, and a semicolon begins a comment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Notation {
+    Json,
+    Edn,
+}
+
+impl Notation {
+    /// The values of this text, one after the other.
+    pub(crate) fn values(self, mut text: &str) -> impl Iterator<Item = &str> {
+        std::iter::from_fn(move || {
+            let (value, rest) = self.first(text)?;
+            text = rest;
+            Some(value)
+        })
+    }
+
+    /// The items of an array, vector, list or map; none for any other value.
+    pub(crate) fn items(self, value: &str) -> impl Iterator<Item = &str> {
+        self.values(value.strip_prefix(['[', '(', '{']).unwrap_or_default())
+    }
+
+    /// The keys and values of an object or map. Keys lose their quotes or their colon.
+    pub(crate) fn fields(self, value: &str) -> impl Iterator<Item = (&str, &str)> {
+        let mut items = self.values(value.strip_prefix('{').unwrap_or_default());
+        std::iter::from_fn(move || Some((bare(items.next()?), items.next()?)))
+    }
+
+    /// The value of one key.
+    pub(crate) fn field<'a>(self, value: &'a str, key: &str) -> Option<&'a str> {
+        self.fields(value).find_map(|(name, value)| (name == key).then_some(value))
+    }
+
+    /// The items of the array under one key.
+    pub(crate) fn list<'a>(self, value: &'a str, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.items(self.field(value, key).unwrap_or_default())
+    }
+
+    /// The first value and the text after it. `None` at the end and at a closing bracket.
+    pub(crate) fn first(self, text: &str) -> Option<(&str, &str)> {
+        let bytes = text.as_bytes();
+        let (mut at, mut start, mut depth) = (0, 0, 0_usize);
+        while let Some(&byte) = bytes.get(at) {
+            if depth == 0 {
+                start = at;
+            }
+            at += 1;
+            match byte {
+                b';' if self == Self::Edn => at += bytes[at..].iter().take_while(|byte| **byte != b'\n').count(),
+                _ if self.separates(byte) => {}
+                // A tag such as `#jepsen.history.Op` is left out, and a set counts as the map that it looks like.
+                b'#' if self == Self::Edn && bytes.get(at) != Some(&b'#') => at += self.word(&bytes[at..]),
+                b'[' | b'(' | b'{' => depth += 1,
+                _ => {
+                    match byte {
+                        b']' | b')' | b'}' => depth = depth.checked_sub(1)?,
+                        b'"' => at += string(&bytes[at..]),
+                        // An EDN character: `\"` and `\[` open nothing.
+                        b'\\' if at < bytes.len() => at += 1 + self.word(&bytes[at + 1..]),
+                        _ => at += self.word(&bytes[at..]),
+                    }
+                    if depth == 0 {
+                        return Some((text.get(start..at)?, text.get(at..)?));
+                    }
+                }
+            }
+        }
+        (depth > 0).then_some((text.get(start..)?, ""))
+    }
+
+    fn separates(self, byte: u8) -> bool {
+        byte.is_ascii_whitespace() || byte == b',' || (byte == b':' && self == Self::Json)
+    }
+
+    /// The length of the number or symbol at the start.
+    fn word(self, bytes: &[u8]) -> usize {
+        bytes.iter().take_while(|byte| !self.separates(**byte) && !b"[](){}\";".contains(byte)).count()
+    }
+}
+
+/// The length of the rest of a string, with its closing quote.
+fn string(bytes: &[u8]) -> usize {
+    let mut escaped = false;
+    let closes = |byte: &u8| {
+        let closes = *byte == b'"' && !escaped;
+        escaped = *byte == b'\\' && !escaped;
+        closes
+    };
+    bytes.iter().position(closes).map_or(bytes.len(), |quote| quote + 1)
+}
+
+/// A keyword without its colon, or a string without its quotes.
+pub(crate) fn bare(value: &str) -> &str {
+    value.strip_prefix(':').unwrap_or(value).trim_matches('"')
+}
