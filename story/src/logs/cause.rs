@@ -1,0 +1,394 @@
+//! Explains why a leader stopped leading.
+//!
+//! Each rule looks for the traces of one cause; the first that finds them decides. Lines that state a cause come
+//! before lines that only fit one. A finding is sure only if the logs also rule out the causes that look alike.
+//! `docs/logs.md` describes the rules for their users.
+
+use super::event::{Event, Failure, What, Who};
+use super::scene::{BEFORE, MAX_READ, SLACK, Scene};
+use super::stamp::SECOND;
+use crate::time::{count, duration, of_day};
+use crate::{At, Cause};
+
+/// A server that is told to stop leaves within this time: systemd kills it after 90 s.
+const STOPPING: i64 = 90 * SECOND;
+/// A process that is back this soon was not first paused or cut off and then killed by a health check.
+const QUICK_RESTART: i64 = 5 * SECOND;
+
+/// A cause with its proof.
+pub(super) struct Finding<'a> {
+    pub cause: Cause,
+    pub sure: bool,
+    /// One or two sentences.
+    pub story: String,
+    pub lines: Vec<&'a Event>,
+    /// The time that the fault is known to have lasted, and what to call it.
+    pub fault: Option<(At, At, String)>,
+}
+
+fn finding<'a>(
+    cause: Cause,
+    sure: bool,
+    story: String,
+    lines: impl IntoIterator<Item = Option<&'a Event>>,
+) -> Finding<'a> {
+    Finding { cause, sure, story, lines: lines.into_iter().flatten().collect(), fault: None }
+}
+
+/// `lease` is the shortest silence that any leader has logged.
+pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> {
+    let found = ordered(scene)
+        .or_else(|| transfer(scene))
+        .or_else(|| slow_disk(scene))
+        .or_else(|| process_ended(scene))
+        .or_else(|| paused(scene, lease))
+        .or_else(|| quorum_lost(scene))
+        .or_else(|| unheard(scene))
+        .or_else(|| cut_off(scene))
+        .or_else(|| disrupted(scene))
+        .or_else(|| clock(scene));
+    let mut found = found.unwrap_or_else(|| unknown(scene));
+    found.story = format!("{} {}", found.story, scene.election());
+    found.lines.extend(scene.missed.into_iter().chain(scene.next.map(|next| next.line)));
+    found
+}
+
+/// What to look at next.
+pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
+    let (name, metric) = (scene.name, scene.cluster.reader.disk_metric);
+    match cause {
+        Cause::ProcessEnded => format!(
+            "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or a reboot."
+        ),
+        Cause::Shutdown => {
+            format!("Find what stopped {name}: a deployment, a drain, a failed health check or an operator.")
+        }
+        Cause::Paused => format!(
+            "On the host of {name}, look at CPU throttling, steal time and swapping, and for a snapshot or migration of the virtual machine."
+        ),
+        Cause::SlowDisk => {
+            format!("Look at {metric} and iostat on that host, and for backups or other writers on the same disk.")
+        }
+        Cause::NetworkCut => {
+            format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
+        }
+        Cause::OneWayCut => format!(
+            "Connect to the peer port from {name} and to {name}; look for a firewall rule or a network policy that drops one direction."
+        ),
+        Cause::Transfer => {
+            "Find who asked for the transfer: an operator, or a tool for upgrades or defragmentation.".to_owned()
+        }
+        Cause::ConfigurationChange => {
+            format!("Find who removed {name}: an operator, an autoscaler or the server's autopilot.")
+        }
+        Cause::QuorumLost => format!("Look at the followers first; {name} only noticed that they were gone."),
+        Cause::Disrupted => {
+            "Find why that member did not hear the leader. Pre-vote keeps such a member from raising its term."
+                .to_owned()
+        }
+        Cause::Clock => format!("Look at the time service of {name}, and for a suspended or migrated virtual machine."),
+        Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this time."),
+        Cause::Unknown => {
+            format!("Look at {metric}, CPU load and packet loss on the host of {name}; short stalls leave no line.")
+        }
+    }
+}
+
+/// The leader was told to stop, or was removed. Each can lead to the other, so the earlier counts.
+fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (name, leader) = (scene.name, scene.leader);
+    let stop = scene.own_before().filter(|e| e.what == What::Stopping && e.at > scene.lost - STOPPING).last();
+    let removal = scene.events().take_while(|event| event.at <= scene.lost + SLACK).find(|event| match event.what {
+        What::Removed => event.peer == Some(leader),
+        What::RemovedSelf => event.me == leader,
+        What::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
+        // A member that catches up applies old lists.
+        What::Voters => event.me == leader && !event.voters.contains(&leader),
+        _ => false,
+    });
+    if let Some(stop) = stop.filter(|stop| removal.is_none_or(|removal| stop.at <= removal.at)) {
+        let handed = scene.own_before().find(|event| event.what == What::HandsOver);
+        let how = if handed.is_some() { " and handed its leadership over" } else { "" };
+        let back = scene.own_after().find(|event| event.what == What::Started);
+        let again = back.map(|back| format!(" It started again {} later.", duration(back.at - stop.at)));
+        let story = format!("{name} was told to stop at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
+        return Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]));
+    }
+    let story = format!("A configuration change removed {name} from the voters at {}.", of_day(removal?.at));
+    Some(finding(Cause::ConfigurationChange, true, story, [removal]))
+}
+
+fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let near = |event: &Event| (event.at - scene.lost).abs() <= 2 * SECOND;
+    let is_of_term = |event: &Event| event.was.zip(scene.led.term).map_or(near(event), |(was, term)| was == term);
+    // The term finds the line even if the winner's clock is wrong.
+    let winner = scene.next.into_iter().flat_map(|next| scene.cluster.before(next.leader, next.from).take(MAX_READ));
+    let taken = winner.chain(scene.events()).find(|event| event.what == What::TakesOver && is_of_term(event));
+    let handed = scene.own_before().find(|event| event.what == What::HandsOver && near(event));
+    let (at, to) = taken.map(|event| (event.at, event.me)).or_else(|| {
+        let to = handed?.peer?;
+        (scene.next?.leader == to).then_some((handed?.at, to))
+    })?;
+    let (name, to) = (scene.name, scene.cluster.name(to));
+    let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
+    let closed = scene.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
+    let story = format!("{name} handed its leadership to {to} at {}.", of_day(at));
+    if closed.is_some() && !scene.has_log() {
+        let story = format!("{story} Its connections then closed, so it was probably being stopped.");
+        return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
+    }
+    // etcd also hands over when it is stopped. A log of only the Raft library's lines does not show the signal.
+    let sure = scene.has_log() && (begun.is_some() || handed.is_none());
+    let doubt = if sure {
+        ""
+    } else {
+        " A leader that is being stopped may do this too; the lines that would tell are missing."
+    };
+    Some(finding(Cause::Transfer, sure, story + doubt, [begun, handed, taken]))
+}
+
+/// A pause during a sync is logged as a slow sync too. A leader with a slow disk still writes other lines.
+fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let syncs = || scene.own_before().chain(scene.own_after()).filter(|event| event.what == What::SlowSync);
+    let sync = syncs().filter(|sync| scene.covers(sync)).max_by_key(|sync| sync.took)?;
+    let began = sync.at - sync.took;
+    let awake = scene.own_after().find(|event| event.at > began + SLACK && event.latest() < sync.at - SLACK);
+    let again =
+        syncs().find(|other| !std::ptr::eq(*other, sync) && (other.at - sync.at).abs() < sync.took + other.took);
+    let asked = scene.missed.is_some_and(|missed| missed.latest() < sync.at - 2 * SLACK);
+    if awake.is_none() && again.is_none() && asked {
+        return None;
+    }
+    let (name, took) = (scene.name, duration(sync.took));
+    let story =
+        format!("The disk of {name} took {took} for one sync, from {}; its heartbeats waited for it.", of_day(began));
+    Some(finding(Cause::SlowDisk, awake.or(again).is_some(), story, [Some(sync), again]))
+}
+
+fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (name, first) = (scene.name, scene.own_after().next());
+    if first.is_some_and(|event| event.what != What::Started) {
+        return None;
+    }
+    let by = scene.next.map_or(scene.lost, |next| next.from.clamp(scene.lost, scene.lost + BEFORE)) + SECOND;
+    let alive = scene.own_before().find(|event| event.what != What::Started).map_or(At::MIN, |event| event.at);
+    let closed = scene.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
+    let back = first.map(|back| format!(" It started again at {}.", of_day(back.at))).unwrap_or_default();
+    let ran_on = first.is_none() && scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last > by);
+    let (sure, story) = match (closed, first) {
+        (Some(closed), _) if !ran_on => {
+            let (witness, at) = (scene.cluster.name(closed.me), of_day(closed.at));
+            let log = if scene.has_log() {
+                "its own log shows no shutdown"
+            } else {
+                "without its log, an orderly stop fits too"
+            };
+            (
+                scene.has_log(),
+                format!("The process of {name} ended: {witness} found its connection closed at {at}, and {log}.{back}"),
+            )
+        }
+        (None, Some(start)) if scene.has_log() => {
+            let sure = start.at - scene.onset < QUICK_RESTART && scene.failures_to(Failure::TimedOut).next().is_none();
+            let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
+            (sure, format!("The log of {name} breaks off without a shutdown{doubt}.{back}"))
+        }
+        _ => return None,
+    };
+    let fault = closed.map(|closed| (closed.at.min(scene.onset), closed.at, String::new()));
+    Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [closed, first]) })
+}
+
+/// A leader that runs notices soon that it is cut off. One that notices nothing did not run.
+fn paused<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
+    let (name, limit) = (scene.name, scene.cluster.reader.steps_down_within_us);
+    let woke = scene.own_after().next().filter(|woke| woke.what != What::Started && scene.has_log())?;
+    let on_waking = || scene.own_after().take_while(|event| event.at <= woke.latest() + SECOND);
+    let stall = scene.own_after().find(|e| matches!(e.what, What::LateHeartbeat | What::SlowSync) && scene.covers(e));
+    let silence = on_waking().filter(|event| event.what == What::Silent).min_by_key(|event| event.took);
+    let overslept =
+        silence.zip(lease).filter(|_| scene.stepped_down().is_some()).map(|(e, lease)| e.took > lease * 3 / 2);
+    let late = woke.at - scene.missed.map_or(scene.lost, Event::latest).max(scene.lost);
+    if let Some(stall) = stall {
+        let (began, took) = (stall.at - stall.took, duration(stall.took));
+        // A heartbeat also waits for a disk or for a lock, but then other lines go on.
+        let silent = woke.latest() >= stall.at - 3 * SLACK && stall.at > scene.onset + SLACK;
+        let synced = on_waking().any(|event| event.what == What::SlowSync);
+        let story = match silent {
+            true => format!(
+                "{name} sent no heartbeat for {took}, from {}, and did not react to the election.",
+                of_day(began)
+            ),
+            false => format!(
+                "{name} sent no heartbeat for {took}, from {}. It logged no slow sync, but a slow disk fits too.",
+                of_day(began)
+            ),
+        };
+        let fault = Some((began, stall.at, format!("stalled for {took}")));
+        return Some(Finding {
+            fault,
+            ..finding(Cause::Paused, silent && !synced, story, [Some(stall), scene.led.own_end])
+        });
+    }
+    // A leader that steps down on time has run, however late its clock makes that look.
+    let on_time = scene.stepped_down().is_some() && overslept != Some(true);
+    if on_time
+        || (late <= limit && overslept != Some(true))
+        || scene.led.own_end.is_none_or(|end| end.at > woke.latest() + SECOND)
+    {
+        return None;
+    }
+    let story = format!(
+        "{name} wrote no line of Raft until {}, and only then noticed the change. A leader that runs and is cut off steps down sooner.",
+        of_day(woke.at)
+    );
+    let witnessed = scene.failures_to(Failure::TimedOut).next().or_else(|| {
+        scene
+            .events()
+            .find(|event| event.what == What::Silent && event.peer == Some(scene.leader) && event.at > scene.lost)
+    });
+    let sure = late > 2 * limit && (witnessed.is_some() || overslept.is_some());
+    let fault = Some((scene.onset, woke.at, "silent".to_owned()));
+    Some(Finding { fault, ..finding(Cause::Paused, sure, story, [silence, scene.led.own_end, witnessed]) })
+}
+
+/// The leader stepped down because of its followers: they had ended, or their disks stalled.
+fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (end, cluster) = (scene.stepped_down()?, scene.cluster);
+    let listed = cluster.before(scene.leader, end.at).take(MAX_READ).find(|event| !event.voters.is_empty());
+    let voters: Vec<Who> = listed.map_or_else(|| (0..cluster.members.len()).collect(), |event| event.voters.to_vec());
+    let followers = || voters.iter().copied().filter(|&who| who != scene.leader);
+    let ended = |who: Who| {
+        let stop = cluster
+            .before(who, end.at)
+            .take(MAX_READ)
+            .find(|e| e.what.sets_role())
+            .filter(|e| e.what == What::Stopping);
+        let runs = cluster
+            .since(who, end.at - SECOND)
+            .next()
+            .is_some_and(|e| e.what != What::Started && e.at < end.at + BEFORE);
+        let mut closed =
+            scene.failures_from(Failure::Closed).filter(|e| e.peer == Some(who) && e.at <= end.latest() + SECOND);
+        stop.or_else(|| closed.next().filter(|_| !runs))
+    };
+    let stalled = |who: Who| {
+        scene
+            .events()
+            .find(|e| e.me == who && e.what == What::SlowSync && e.at - e.took < end.at && e.at > end.at - SECOND)
+    };
+    let gone: Vec<(Who, &Event)> = followers().filter_map(|who| Some((who, ended(who)?))).collect();
+    let slow: Vec<&Event> = followers().filter_map(stalled).collect();
+    let stepped = format!("{} stepped down at {} without a quorum", scene.name, of_day(end.at));
+    let lines = gone.iter().map(|&(_, line)| line).chain(slow.iter().copied()).chain([end]).map(Some);
+    if !gone.is_empty() && 2 * gone.len() >= voters.len() {
+        let story = format!("{stepped}: {} had ended.", cluster.names(gone.iter().map(|&(who, _)| who)));
+        let sure = gone.iter().all(|&(who, _)| cluster.members[who].log.is_some());
+        return Some(finding(Cause::QuorumLost, sure, story, lines));
+    }
+    let story = format!("{stepped}, while {} waited for slow disks.", cluster.names(slow.iter().map(|sync| sync.me)));
+    (!slow.is_empty() && 2 * (gone.len() + slow.len()) >= voters.len())
+        .then(|| finding(Cause::SlowDisk, false, story, lines))
+}
+
+/// The leader heard the others, and they did not hear it.
+fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let campaigns =
+        scene.events().filter(|e| e.what.is_campaign() && e.me != scene.leader && e.latest() >= scene.onset);
+    let heard = campaigns.take(2).find_map(|campaign| scene.answer(campaign, |who| who == scene.leader))?;
+    let timeout = scene.failures_to(Failure::TimedOut).next()?;
+    let name = scene.name;
+    let story = format!(
+        "{name} ran and heard the others' election at once, but its heartbeats did not reach them. The connection of {} to {name} timed out at {}.",
+        scene.cluster.name(timeout.me),
+        of_day(timeout.at),
+    );
+    let sure = scene.failures_from(Failure::TimedOut).next().is_none();
+    sure.then(|| finding(Cause::OneWayCut, sure, story, [Some(heard), Some(timeout)]))
+}
+
+/// The leader ran and did not hear the others.
+fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (end, name) = (scene.stepped_down()?, scene.name);
+    let rejoins =
+        |e: &Event| matches!(e.what, What::Follows | What::Won | What::Started | What::GotVote) && e.peer != Some(e.me);
+    let alone = || scene.own_after().skip_while(|event| !std::ptr::eq(*event, end)).take_while(|event| !rejoins(event));
+    let campaigns: Vec<&Event> =
+        alone().filter(|event| event.what.is_campaign() && event.at < end.at + STOPPING).take(3).collect();
+    let heard: Vec<&Event> =
+        campaigns.iter().map_while(|&campaign| scene.answer(campaign, |who| who != scene.leader)).collect();
+    let (own, theirs) = (scene.failures_from(Failure::TimedOut).next(), scene.failures_to(Failure::TimedOut).next());
+    let stepped = format!("{name} ran, heard no quorum, and stepped down at {}.", of_day(end.at));
+    // After a short cut the others hear one or two campaigns too, before the connections recover.
+    if heard.len() == 3
+        || (!heard.is_empty() && own.is_some() && theirs.is_none() && scene.cluster.reader.followers_name_leaders)
+    {
+        let story = format!("{stepped} The others then heard its campaigns, but it heard no answer and no new leader.");
+        let sure = own.is_some() && theirs.is_none() && heard.len() > 1;
+        return Some(finding(
+            Cause::OneWayCut,
+            sure,
+            story,
+            [Some(end), campaigns.first().copied(), heard.first().copied(), own],
+        ));
+    }
+    let others_ran = scene.missed.is_some()
+        || scene.next.is_some_and(|next| next.won && next.from - end.at < BEFORE && next.leader != scene.leader);
+    let lasted = own.or(theirs).or(campaigns.first().copied());
+    let doubt = match (others_ran, lasted) {
+        (false, _) => " No line shows that the others ran, so they may have stalled or ended.",
+        (true, None) => " Contact came back soon, so a short stall fits too.",
+        (true, Some(_)) => "",
+    };
+    Some(finding(Cause::NetworkCut, doubt.is_empty(), stepped + doubt, [Some(end), lasted, theirs]))
+}
+
+/// One member had raised its term alone. The leader must step down when it learns of that term.
+fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let end = scene.led.own_end.filter(|end| end.what == What::HigherTerm)?;
+    let other = end.peer?;
+    let elected = |next: &&super::leaders::Led| {
+        end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term)
+    };
+    if scene.next.filter(elected).is_some() {
+        return None;
+    }
+    let earlier = scene.cluster.before(other, end.latest() + SLACK).take(MAX_READ);
+    let alone = earlier.take_while(|event| !matches!(event.what, What::Follows | What::Won));
+    let campaigns: Vec<&Event> =
+        alone.filter(|event| event.what == What::Candidate && event.term > scene.led.term).collect();
+    let term = end.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
+    let mut story = format!(
+        "{} reached {} with {term} at {}, and ended its term.",
+        scene.cluster.name(other),
+        scene.name,
+        of_day(end.at)
+    );
+    if let Some(first) = campaigns.last() {
+        story += &format!(" It had started {} alone since {}.", count(campaigns.len(), "election"), of_day(first.at));
+    }
+    let sure = campaigns.last().is_some_and(|first| campaigns.len() > 1 || first.at < scene.led.from + 2 * SECOND);
+    Some(finding(Cause::Disrupted, sure, story, [campaigns.last().copied(), Some(end)]))
+}
+
+/// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
+fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let own = scene.cluster.before(scene.leader, scene.lost + BEFORE).take(MAX_READ);
+    let jump = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE)?;
+    let story = format!("The clock of {} jumped back by {} at about this time.", scene.name, duration(jump.took));
+    Some(finding(Cause::Clock, false, story, [Some(jump)]))
+}
+
+fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {
+    let (name, timeout) = (scene.name, scene.failures_to(Failure::TimedOut).next());
+    let story = match (scene.has_log(), scene.own_after().next()) {
+        (false, _) => format!(
+            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to the others."
+        ),
+        (true, None) => format!("The log of {name} ends before the change. Its host may have died, or it may hang."),
+        (true, Some(_)) => {
+            format!("{name} logged no stall, no stop and no lost quorum. A short stall or lost packets fit.")
+        }
+    };
+    finding(Cause::Unknown, false, story, [scene.led.own_end.filter(|end| end.at < scene.lost + BEFORE), timeout])
+}

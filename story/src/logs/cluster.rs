@@ -1,0 +1,273 @@
+//! Joins the sources of one cluster: one member for each lane, one list of events without duplicates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::READERS;
+use super::event::{Event, NOBODY, What, Who};
+use super::gather::{Gathered, MAX_MEMBERS, Names, Source};
+use super::table::Reader;
+use super::writers::{self, UNIQUE_ID, resolve};
+use crate::{At, Lane, Story};
+
+/// A thread may write a line or two late. More lines behind the time show a clock that was set back.
+const MIN_BEHIND: u64 = 3;
+
+/// The members and their events. Every [`Who`] in it is an index into `members`.
+pub(super) struct Cluster {
+    pub reader: &'static Reader,
+    pub members: Vec<Member>,
+    /// In the order of time.
+    pub events: Vec<Event>,
+    /// The file of each source.
+    pub files: Vec<usize>,
+}
+
+#[derive(Default)]
+pub(super) struct Member {
+    pub lane: Lane,
+    /// The times of its first and last line, if it has a log.
+    pub log: Option<(At, At)>,
+    /// Its lines have no time zone.
+    pub zoneless: bool,
+    /// Its events, as indexes.
+    pub events: Vec<usize>,
+}
+
+impl Cluster {
+    /// Puts the events in order, and lists each member's.
+    pub fn sort(&mut self) {
+        self.events.sort_by_key(|event| event.at);
+        self.members.iter_mut().for_each(|member| member.events.clear());
+        for (n, event) in self.events.iter().enumerate() {
+            self.members[event.me].events.push(n);
+        }
+    }
+
+    pub fn name(&self, who: Who) -> &str {
+        &self.members[who].lane.name
+    }
+
+    /// `a`, `a and b`, `a, b and c`.
+    pub fn names(&self, members: impl IntoIterator<Item = Who>) -> String {
+        let names: Vec<&str> = BTreeSet::from_iter(members).into_iter().map(|who| self.name(who)).collect();
+        match names.split_last() {
+            Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+            _ => names.concat(),
+        }
+    }
+
+    /// A member's events from a time on.
+    pub fn since(&self, who: Who, at: At) -> impl DoubleEndedIterator<Item = &Event> + Clone {
+        let own = &self.members[who].events;
+        own[own.partition_point(|&n| self.events[n].at < at)..].iter().map(|&n| &self.events[n])
+    }
+
+    /// A member's events up to a time, the latest first.
+    pub fn before(&self, who: Who, at: At) -> impl Iterator<Item = &Event> + Clone {
+        let own = &self.members[who].events;
+        own[..own.partition_point(|&n| self.events[n].at <= at)].iter().rev().map(|&n| &self.events[n])
+    }
+}
+
+/// Hands out lanes.
+struct Roster<'a> {
+    names: &'a Names,
+    /// A member by its id or address; one that no line names, by the first source of its family.
+    keys: Vec<Result<Who, usize>>,
+    full: bool,
+}
+
+impl Roster<'_> {
+    fn lane(&mut self, key: Result<Who, usize>) -> Option<Who> {
+        self.keys.iter().position(|&known| known == key).or_else(|| {
+            self.full = self.keys.len() == MAX_MEMBERS;
+            (!self.full).then(|| {
+                self.keys.push(key);
+                self.keys.len() - 1
+            })
+        })
+    }
+
+    fn of(&mut self, who: Who, at: At) -> Option<Who> {
+        self.lane(Ok(resolve(self.names, who, at)))
+    }
+}
+
+/// The largest cluster in the input, if there is one. Says what is left out.
+pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Cluster> {
+    let (ours, others) = writers::split(&gathered);
+    let Some(&first) = ours.first() else {
+        if !gathered.sources.is_empty() {
+            story
+                .problems
+                .push("No line tells of Raft; the logs need the level info and the time of the incident.".into());
+        }
+        return None;
+    };
+    let reader = gathered.sources[first].reader;
+    let foreign: BTreeSet<_> = others.iter().map(|&n| (gathered.sources[n].file, gathered.sources[n].reader)).collect();
+    story.problems.extend(foreign.into_iter().map(|(file, other)| {
+        let kind =
+            if other == reader { String::new() } else { format!(" in another format ({})", READERS[other].format) };
+        format!("{} has lines of another cluster{kind}, which are left out; open them on their own.", story.files[file])
+    }));
+    let found = writers::writers(&gathered, &ours, &story.files);
+    let mut events = std::mem::take(&mut gathered.events);
+    events.retain(|event| ours.binary_search(&event.source).is_ok());
+    drop_unsigned(&mut events, &gathered, story);
+    let Gathered { sources, names, .. } = &gathered;
+    let mut roster = Roster { names, keys: Vec::new(), full: false };
+    let telling: BTreeSet<usize> = events.iter().filter(|e| e.what != What::ClockJump).map(|e| e.source).collect();
+    let (mut lanes, mut families) = (BTreeMap::new(), BTreeMap::new());
+    for &n in ours.iter().filter(|n| found.contains_key(n) || telling.contains(n)) {
+        let key = found
+            .get(&n)
+            .copied()
+            .ok_or_else(|| *families.entry(writers::family(&sources[n], &story.files)).or_insert(n));
+        lanes.extend(roster.lane(key).map(|lane| (n, lane)));
+    }
+    events.retain_mut(|event| to_lanes(event, lanes.get(&event.source).copied(), &mut roster).is_some());
+    if roster.full {
+        story.problems.push(format!("The logs name more than {MAX_MEMBERS} members; the later ones are left out."));
+    }
+    let mut members: Vec<Member> = roster.keys.iter().map(|&key| describe(key, names)).collect();
+    cover(&mut members, &events, sources, &lanes, gathered.horizon);
+    label(&mut members, &gathered, &lanes, story);
+    let files = sources.iter().map(|source| source.file).collect();
+    let mut cluster = Cluster { reader: READERS[reader], members, events, files };
+    cluster.sort();
+    drop_duplicates(&mut cluster, sources, &lanes, story);
+    story.formats.push(cluster.reader.format.to_owned());
+    Some(cluster)
+}
+
+/// Where the lines of members alternate without a tag, a line that names no writer may be anybody's.
+fn drop_unsigned(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) {
+    let mut turns = BTreeMap::<usize, (Who, usize)>::new();
+    for event in events.iter().filter(|event| event.signed) {
+        let me = resolve(&gathered.names, event.me, event.at);
+        let (last, count) = turns.entry(event.source).or_insert((me, 1));
+        *count += usize::from(std::mem::replace(last, me) != me);
+    }
+    turns.retain(|&source, (_, count)| *count > gathered.sources[source].writers.len());
+    events.retain(|event| event.signed || !turns.contains_key(&event.source));
+    let files: BTreeSet<usize> = turns.keys().map(|&source| gathered.sources[source].file).collect();
+    story.problems.extend(files.into_iter().map(|file| {
+        let name = &story.files[file];
+        format!(
+            "{name} mixes members, so its lines that name no writer are left out; give each member a file of its own."
+        )
+    }));
+}
+
+fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Option<()> {
+    let at = event.at;
+    event.me = if event.me == NOBODY { writer? } else { roster.of(event.me, at)? };
+    event.peer = event.peer.and_then(|who| roster.of(who, at));
+    event.leader = event.leader.and_then(|who| roster.of(who, at));
+    event.voters = event.voters.iter().filter_map(|&who| roster.of(who, at)).collect();
+    Some(())
+}
+
+/// A member's id and address, and its name if a line tells it.
+fn describe(key: Result<Who, usize>, names: &Names) -> Member {
+    let Ok(who) = key else { return Member::default() };
+    let text = |who: Who| names.texts[who].clone();
+    let addresses = names.addresses.iter().filter(|&(&(_, id), _)| id == who);
+    let (id, address) = match addresses.max_by_key(|&(_, since)| since) {
+        Some((&(address, _), _)) => (Some(who), Some(address)),
+        None if names.texts[who].contains(':') => (None, Some(who)),
+        None => (Some(who), None),
+    };
+    let label = id.into_iter().chain(address).find_map(|who| names.labels.get(&who).copied());
+    let name = label.or(id.filter(|&id| names.texts[id].len() < UNIQUE_ID)).map(text).unwrap_or_default();
+    Member { lane: Lane { name, id: id.map(text), address: address.map(text), ..Lane::default() }, ..Member::default() }
+}
+
+/// Notes the time that each member's log covers.
+fn cover(
+    members: &mut [Member],
+    events: &[Event],
+    sources: &[Source],
+    lanes: &BTreeMap<usize, Who>,
+    horizon: Option<At>,
+) {
+    let whole = lanes.iter().map(|(&n, &lane)| (&sources[n], lane)).filter(|(source, _)| source.writers.len() <= 2);
+    let whole = whole.map(|(source, lane)| (lane, source.first, source.last, source.zoneless));
+    let single = events.iter().map(|event| (event.me, event.at, event.last, sources[event.source].zoneless));
+    for (lane, first, last, zoneless) in whole.chain(single).filter(|&(_, _, last, _)| Some(last) > horizon) {
+        let (member, first) = (&mut members[lane], horizon.map_or(first, |horizon| first.max(horizon)));
+        member.log = Some(member.log.map_or((first, last), |(a, b)| (a.min(first), b.max(last))));
+        member.zoneless |= zoneless;
+    }
+}
+
+/// Names the members that no line names: by their host, pod or file, or else by the start of their id.
+fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Who>, story: &mut Story) {
+    let mut hints = BTreeMap::new();
+    for (&n, &lane) in lanes {
+        let (source, member) = (&gathered.sources[n], &mut members[lane].lane);
+        if let Some(name) = source.name.filter(|_| source.writers.len() <= 1) {
+            member.name.clone_from(&gathered.names.texts[name]);
+        }
+        let (file, tag) = writers::family(source, &story.files);
+        let pod = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next().filter(|pod| !pod.is_empty());
+        let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
+        hints.entry(lane).or_insert(hint.unwrap_or_default());
+    }
+    let mut taken = BTreeSet::new();
+    for (n, Member { lane, .. }) in members.iter_mut().enumerate() {
+        let hint = hints.get(&n).copied().filter(|hint| hints.values().filter(|other| *other == hint).count() == 1);
+        let short = lane.id.as_deref().map(|id| &id[..id.floor_char_boundary(8)]).or(lane.address.as_deref());
+        let choices = [Some(lane.name.as_str()), hint, short];
+        let name = choices.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or("member");
+        // A member that replaces another often takes its name.
+        let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
+        if lane.id.is_none() && lane.address.is_none() {
+            story
+                .missing
+                .push(format!("No line tells which member wrote {name}, so it may have a second lane under its id."));
+        }
+        lane.id.take_if(|id| *id == name);
+        taken.insert(name.clone());
+        lane.name = name;
+    }
+}
+
+/// Counts once what two sources of one member both tell. A jump back into such lines is no clock's.
+fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<usize, Who>, story: &mut Story) {
+    let (mut seen, mut twice, mut overlapping) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+    cluster.events.retain(|event| {
+        let key = (event.me, event.what, event.peer, event.term, event.failure, event.voters.clone());
+        let first = seen.entry(key).or_insert((event.source, event.last));
+        if first.0 == event.source || event.at > first.1 || event.what == What::ClockJump {
+            *first = (event.source, event.last);
+            return true;
+        }
+        // Lines of whole seconds on both sides of a rotation look alike.
+        if sources[event.source].first >= sources[first.0].last && sources[event.source].last > event.latest() {
+            return true;
+        }
+        let (a, b) = (sources[first.0].file, sources[event.source].file);
+        twice.insert((a.min(b), a.max(b), event.me));
+        overlapping.extend([first.0, event.source]);
+        false
+    });
+    cluster.events.retain(|event| {
+        let source = &sources[event.source];
+        let same = |before: usize| lanes.get(&before) == Some(&event.me) && source.last > sources[before].first;
+        let jumped =
+            source.behind >= MIN_BEHIND && !overlapping.contains(&event.source) && source.continues.is_some_and(same);
+        event.what != What::ClockJump || jumped
+    });
+    for (a, b, who) in twice {
+        let (name, first, second) = (cluster.name(who), &story.files[a], &story.files[b]);
+        story.problems.push(match a == b {
+            true => format!("{first} holds some lines of {name} twice; they count once."),
+            false => {
+                format!("{first} and {second} are both logs of {name} and overlap; their common lines count once.")
+            }
+        });
+    }
+    cluster.sort();
+}

@@ -1,0 +1,106 @@
+//! Fills in what a line leaves to the lines around it, and drops what a member only repeats at its start.
+
+use super::cluster::Cluster;
+use super::event::{Event, What};
+use super::stamp::SECOND;
+
+/// How long a start may repeat old changes of members, if no line marks the end of that.
+const REPLAY: i64 = 5 * SECOND;
+
+pub(super) fn complete(cluster: &mut Cluster) {
+    let pre_vote = uses_pre_vote(cluster);
+    let mut added = Vec::new();
+    for member in &cluster.members {
+        let begin = member.log.map_or(0, |(first, _)| first);
+        campaigns(&mut cluster.events, &member.events, pre_vote, begin, &mut added);
+        lost_terms(&mut cluster.events, &member.events);
+        replays(&mut cluster.events, &member.events);
+    }
+    // A stable sort keeps each before the line that it stands for.
+    cluster.events.splice(0..0, added);
+    cluster.events.retain(|event| event.what != What::Names);
+    cluster.sort();
+}
+
+/// A campaign without a pre-vote raises the term each time.
+fn uses_pre_vote(cluster: &Cluster) -> bool {
+    let repeats = |who: usize| {
+        let terms = cluster.since(who, i64::MIN).filter(|event| event.what == What::Campaign).map(|event| event.term);
+        terms.clone().zip(terms.skip(1)).any(|(a, b)| a == b)
+    };
+    cluster.events.iter().any(|event| event.what == What::PreVoteWon) || (0..cluster.members.len()).any(repeats)
+}
+
+/// Tells pre-votes, elections and handovers apart, and gives a victory its term.
+///
+/// hashicorp/raft logs no handover. Its only sign is a campaign that no timeout precedes.
+fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, begin: i64, added: &mut Vec<Event>) {
+    let (mut timeout, mut term) = (None, None);
+    for &n in own {
+        match events[n].what {
+            What::TimedOut => timeout = Some(n),
+            What::Campaign => {
+                let was = events[n].term.and_then(|term| term.checked_sub(1));
+                let handed = timeout.is_none() && events[n].at > begin;
+                if let Some(timeout) = timeout.take() {
+                    events[timeout].was = was;
+                } else if handed {
+                    added.push(Event { what: What::TakesOver, was, term: None, ..events[n].clone() });
+                }
+                term = events[n].term;
+                if pre_vote && !handed {
+                    (events[n].what, events[n].term, events[n].was) = (What::PreCandidate, None, was);
+                } else {
+                    events[n].what = What::Candidate;
+                }
+            }
+            What::PreVoteWon => events[n].what = What::Candidate,
+            What::Won => events[n].term = events[n].term.or(term),
+            What::Started => term = None,
+            _ => {}
+        }
+    }
+}
+
+/// Gives the line of a lost leader that leader's term: the writer's own before the step that lost it.
+fn lost_terms(events: &mut [Event], own: &[usize]) {
+    let mut was = None;
+    for &n in own {
+        let event = &mut events[n];
+        match event.what {
+            What::TimedOut | What::HigherTerm | What::TakesOver => was = event.was,
+            What::LostLeader => event.was = was.take().or(event.term.filter(|_| event.leader == Some(event.me))),
+            What::Follows => event.was = was.take(),
+            What::Started | What::SteppedDown => was = None,
+            _ => {}
+        }
+    }
+}
+
+/// Drops the changes of members that a start repeats. The last list of voters stays.
+fn replays(events: &mut [Event], own: &[usize]) {
+    let marked = own.iter().any(|&n| events[n].what == What::Replayed);
+    let (mut until, mut voters) = (None, None::<usize>);
+    for &n in own {
+        let (what, at) = (events[n].what, events[n].at);
+        let replaying = until.is_some_and(|until| at <= until);
+        match what {
+            What::Started => {
+                until = Some(if marked { i64::MAX } else { at + REPLAY });
+                // The Raft library writes the voters of its snapshot just before it tells of its start.
+                if let Some(before) = voters.take().filter(|&before| at - events[before].at < SECOND) {
+                    events[before].what = What::Names;
+                }
+            }
+            What::Replayed => until = None,
+            What::Added | What::Removed if replaying => events[n].what = What::Names,
+            What::Voters if events[n].voters.is_empty() => events[n].what = What::Names,
+            What::Voters => {
+                if let Some(before) = voters.replace(n).filter(|_| replaying) {
+                    events[before].what = What::Names;
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! Writes the story of a cluster: leaders with their endings, marks, arrows, values, checks, and what is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cluster::Cluster;
+use super::event::{Event, Failure, What, Who};
+use super::leaders::{self, Led};
+use super::scene::Scene;
+use super::stamp::SECOND;
+use super::{cause, roles};
+use crate::time::{self, count, duration};
+use crate::{
+    Arrow, At, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Story,
+    Value,
+};
+
+/// The marks of a story, about one for each pixel of a wide screen and lane. Folds widen until the marks fit.
+const MAX_MARKS: usize = 5000;
+/// Like marks within these times are one mark.
+const FOLDS: [i64; 6] = [10 * SECOND, 60 * SECOND, 600 * SECOND, 3600 * SECOND, 86_400 * SECOND, i64::MAX];
+
+pub(super) fn lane(who: Who) -> LaneId {
+    LaneId(who as u32)
+}
+
+/// The lines that the story quotes, each once.
+pub(super) struct Quotes<'a> {
+    files: &'a [usize],
+    ids: BTreeMap<(usize, u64), LineId>,
+    lines: Vec<Line>,
+}
+
+impl Quotes<'_> {
+    /// The lines of some events, in the order of time.
+    pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
+        let mut events: Vec<&Event> = events.into_iter().collect();
+        events.sort_by_key(|event| (event.at, event.source, event.number));
+        events.dedup_by_key(|event| (event.source, event.number));
+        let quote = |event: &Event| {
+            let file = self.files[event.source];
+            *self.ids.entry((file, event.number)).or_insert_with(|| {
+                self.lines.push(Line { file: file as u32, number: event.number, text: event.text.to_string() });
+                LineId(self.lines.len() as u32 - 1)
+            })
+        };
+        events.into_iter().map(quote).collect()
+    }
+}
+
+pub(super) fn draw(cluster: &Cluster, story: &mut Story) {
+    let logs = || cluster.members.iter().filter_map(|member| member.log);
+    story.begin = logs().map(|(first, _)| first).min().unwrap_or(0);
+    story.end = logs().map(|(_, last)| last).max().unwrap_or(0);
+    story.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
+    let mut quotes = Quotes { files: &cluster.files, ids: BTreeMap::new(), lines: Vec::new() };
+    let leaders = leaders::find(cluster);
+    let deaths = leaderships(cluster, &leaders, &mut quotes, story);
+    roles::draw(cluster, &leaders, &deaths, &mut quotes, story);
+    for sync in cluster.events.iter().rev().filter(|event| event.what == What::SlowSync).take(MAX_MARKS) {
+        let text = format!("sync took {}", duration(sync.took));
+        story.spans.push(fault(sync.me, (sync.at - sync.took).max(story.begin), sync.at, text, quotes.all([sync])));
+    }
+    story.spans.sort_by_key(|span| span.from);
+    story.marks = marks(cluster, &mut quotes);
+    story.arrows = votes(cluster, &mut quotes);
+    story.values = values(cluster);
+    story.checks.extend(election_safety(cluster, &leaders, &mut quotes));
+    missing(cluster, &leaders, story);
+    story.lines = quotes.lines;
+}
+
+fn fault(who: Who, from: At, until: At, text: String, lines: Vec<LineId>) -> Span {
+    Span { lane: lane(who), from, until, kind: SpanKind::Fault, term: None, text, lines }
+}
+
+/// Writes the leaders. Returns the times at which leaders were found dead.
+fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &mut Story) -> Vec<(Who, At)> {
+    let lease = cluster.events.iter().filter(|event| event.what == What::Silent).map(|event| event.took).min();
+    let mut deaths = Vec::new();
+    for (n, led) in leaders.iter().enumerate() {
+        let ending = led.until.map(|until| {
+            let scene = Scene::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
+            let found = cause::explain(&scene, lease);
+            let lines =
+                quotes.all(found.lines.into_iter().chain(scene.missed.is_none().then_some(led.own_end).flatten()));
+            match found.fault {
+                Some((from, ..)) if found.cause == Cause::ProcessEnded => deaths.push((led.leader, from)),
+                Some((from, until, text)) => {
+                    story.spans.push(fault(led.leader, from.max(story.begin), until, text, lines.clone()))
+                }
+                None => {}
+            }
+            let next = cause::advice(&scene, found.cause);
+            Ending { cause: found.cause, sure: found.sure, explanation: found.story, next, lines }
+        });
+        let lines = quotes.all([led.line]);
+        story.leaders.push(Leadership {
+            term: led.term,
+            leader: lane(led.leader),
+            from: led.from,
+            until: led.until,
+            lines,
+            ending,
+        });
+    }
+    deaths
+}
+
+/// What an event is to a reader of the picture, if it is worth a mark.
+fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
+    let (me, took) = (cluster.name(event.me), duration(event.took));
+    let peer = event.peer.map_or("another member", |peer| cluster.name(peer));
+    let term = event.term.map(|term| format!(" in term {term}")).unwrap_or_default();
+    Some(match event.what {
+        What::Started => (MarkKind::Process, format!("{me} started.")),
+        What::Stopping => (MarkKind::Process, format!("{me} was told to stop.")),
+        What::PreCandidate => (MarkKind::Election, format!("{me} asked for pre-votes.")),
+        What::Candidate => (MarkKind::Election, format!("{me} stood for election{term}.")),
+        What::Won => (MarkKind::Election, format!("{me} won the election{term}.")),
+        What::Voted => (MarkKind::Election, format!("{me} voted for {peer}{term}.")),
+        What::Heard => (MarkKind::Election, format!("{me} heard the campaign of {peer} and gave no vote.")),
+        What::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
+        What::HandsOver => (MarkKind::Election, format!("{me} handed its leadership to {peer}.")),
+        What::TakesOver => (MarkKind::Election, format!("{me} was told to take over.")),
+        What::TimedOut | What::LostLeader => {
+            let leader = cluster.name(event.leader.filter(|&leader| leader != event.me)?);
+            (MarkKind::Election, format!("{me} lost its leader {leader}."))
+        }
+        What::Silent => (MarkKind::Contact, format!("{me} had not heard {peer} for {took}.")),
+        What::Unreachable => match event.failure {
+            Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
+            Failure::TimedOut => (MarkKind::Contact, format!("The connection of {me} to {peer} timed out.")),
+            Failure::Other => (MarkKind::Contact, format!("{me} lost its connection to {peer}.")),
+        },
+        What::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
+        What::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
+        What::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
+        What::SlowRequest => (MarkKind::Slow, format!("A request on {me} took too long: {took}.")),
+        What::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} {took} off.")),
+        What::ClockJump => (MarkKind::Step, format!("The clock of {me} jumped back by {took}.")),
+        What::Voters | What::Configured => {
+            (MarkKind::Members, format!("The voters became {}.", cluster.names(event.voters.iter().copied())))
+        }
+        What::Added => (MarkKind::Members, format!("{peer} was added.")),
+        What::Removed => (MarkKind::Members, format!("{peer} was removed.")),
+        What::RemovedSelf => (MarkKind::Members, format!("{me} was removed.")),
+        What::SnapshotSaved => (MarkKind::Snapshot, format!("{me} saved a snapshot.")),
+        What::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
+        What::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
+        What::Names | What::Joined | What::Replayed | What::TransferBegun => return None,
+        What::Follower | What::Follows | What::HigherTerm => return None,
+        What::Campaign | What::PreVoteWon | What::Asked | What::GotVote => return None,
+    })
+}
+
+/// The events that are news: a change of members once, and contact only after it was lost.
+fn news(cluster: &Cluster) -> Vec<&Event> {
+    let (mut lost, mut changes, mut voters) = (BTreeSet::new(), BTreeSet::new(), None);
+    let is_news = |event: &&Event| match event.what {
+        What::Silent | What::Unreachable => {
+            lost.insert((event.me, event.peer));
+            true
+        }
+        What::Reached => lost.remove(&(event.me, event.peer)),
+        What::Added | What::Removed => changes.insert((event.what, event.peer)),
+        What::Configured => true,
+        What::Voters => {
+            let now = BTreeSet::from_iter(event.voters.iter().copied());
+            voters.replace(now.clone()).is_some_and(|before| before != now)
+        }
+        _ => true,
+    };
+    cluster.events.iter().filter(is_news).filter(|event| sentence(cluster, event).is_some()).collect()
+}
+
+fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
+    let news = news(cluster);
+    // Each fold: its first time, its worst event, and its count.
+    let mut folds: Vec<(At, &Event, u32)> = Vec::new();
+    for width in FOLDS {
+        let mut open = BTreeMap::<_, usize>::new();
+        folds.clear();
+        for &event in &news {
+            let single = width == FOLDS[0] && !event.what.is_chatter() && event.what != What::PreCandidate;
+            let key = (event.me, event.what, event.peer, event.failure);
+            match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
+                Some((_, worst, count)) => {
+                    *count = count.saturating_add(event.count);
+                    *worst = if event.took > worst.took { event } else { worst };
+                }
+                None => {
+                    open.insert(key, folds.len());
+                    folds.push((event.at, event, event.count));
+                }
+            }
+        }
+        if folds.len() <= MAX_MARKS {
+            break;
+        }
+    }
+    let mark = |(at, event, count): (At, &Event, u32)| {
+        let (kind, text) = sentence(cluster, event)?;
+        Some(Mark { lane: Some(lane(event.me)), at, kind, text, count, lines: quotes.all([event]) })
+    };
+    folds.into_iter().filter_map(mark).collect()
+}
+
+/// An arrow for each vote. If only the candidate tells it, it starts when the candidate asked.
+fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
+    let (mut votes, mut stood) = (BTreeMap::<_, [Option<&Event>; 2]>::new(), BTreeMap::new());
+    for event in &cluster.events {
+        match (event.what, event.peer.filter(|&peer| peer != event.me)) {
+            (What::Candidate, _) => _ = stood.insert((event.me, event.term), event.at),
+            (What::Voted, Some(candidate)) => {
+                votes.entry((event.term, event.me, candidate)).or_default()[0] = Some(event)
+            }
+            (What::GotVote, Some(voter)) => votes.entry((event.term, voter, event.me)).or_default()[1] = Some(event),
+            _ => {}
+        }
+    }
+    let arrow = |((term, voter, candidate), [cast, got]): (_, [Option<&Event>; 2])| {
+        let sent = cast.map(|cast| cast.at).or(stood.get(&(candidate, term)).copied()).or(got.map(|got| got.at))?;
+        let (received, lines) = (got.map(|got| got.at.max(sent)), quotes.all(cast.into_iter().chain(got)));
+        Some(Arrow { from: lane(voter), to: lane(candidate), sent, received, text: "vote".to_owned(), lines })
+    };
+    let mut arrows: Vec<Arrow> = votes.into_iter().filter_map(arrow).collect();
+    arrows.sort_by_key(|arrow| arrow.sent);
+    arrows
+}
+
+fn values(cluster: &Cluster) -> Vec<Value> {
+    let (mut values, mut known) = (Vec::new(), BTreeMap::new());
+    for event in &cluster.events {
+        let (term, index, commit) = match event.what {
+            What::Started => (event.term, event.index, event.commit),
+            What::SnapshotSaved => (None, None, event.index),
+            What::SnapshotInstalled => (None, event.index, event.index),
+            What::Asked | What::Voted | What::Heard => (None, event.index, None),
+            What::TimedOut | What::TakesOver | What::HandsOver => (event.was, None, None),
+            What::Follower | What::Follows | What::Candidate | What::Won => (event.term, None, None),
+            _ => continue,
+        };
+        for (name, number) in [("term", term), ("last_index", index), ("commit", commit)] {
+            if let Some(number) = number.filter(|&number| known.insert((event.me, name), number) != Some(number)) {
+                values.push(Value {
+                    lane: Some(lane(event.me)),
+                    at: event.at,
+                    name: name.to_owned(),
+                    value: number.to_string(),
+                });
+            }
+        }
+    }
+    values
+}
+
+/// At most one leader in a term (Raft paper, Figure 3). Two leaders at one time, in two terms, are no violation.
+fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> Option<Check> {
+    let terms = leaders.iter().filter(|led| led.term.is_some()).count();
+    let mut check = Check {
+        name: "election safety".to_owned(),
+        holds: Some(true),
+        text: String::new(),
+        at: None,
+        lines: Vec::new(),
+    };
+    check.text = format!("The logs show a leader in {}, and never two in one term.", count(terms, "term"));
+    let mut pairs = leaders.iter().zip(leaders.iter().skip(1));
+    if let Some((a, b, term)) =
+        pairs.find_map(|(a, b)| Some((a, b, a.term.filter(|_| (a.life, a.term) == (b.life, b.term))?)))
+    {
+        let names = cluster.names([a.leader, b.leader]);
+        check.text = format!(
+            "{names} both led term {term}. Check that the files are of one cluster, and that no member lost its data."
+        );
+        (check.holds, check.at, check.lines) = (Some(false), Some(b.from), quotes.all([a.line, b.line]));
+    }
+    (terms > 0).then_some(check)
+}
+
+fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
+    let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
+    let has = |what: What| cluster.events.iter().any(|event| event.what == what);
+    let unlogged = members(&|who| cluster.members[who].log.is_none());
+    let zoneless = members(&|who| cluster.members[who].zoneless);
+    let mut sentences = vec![
+        (!unlogged.is_empty()).then(|| format!("The input has no log of {unlogged}; add it to be sure of the causes.")),
+        (!zoneless.is_empty())
+            .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
+        cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
+        (has(What::Candidate) && story.arrows.is_empty() && cluster.members.len() > 1)
+            .then(|| cluster.reader.without_votes.to_owned()),
+        leaders.is_empty().then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
+    ];
+    let unseen: Vec<&Led> = leaders.iter().filter(|led| !led.won).collect();
+    sentences.push(unseen.first().map(|first| {
+        let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
+        let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
+        format!("The logs do not show the election of {name}{more}; a leadership begins where they first show it.")
+    }));
+    story.missing.splice(0..0, sentences.into_iter().flatten());
+    if let Some(first) = leaders.iter().find(|led| led.life > 0) {
+        let at = time::format(Axis::Wall, first.from);
+        story.problems.push(format!(
+            "The terms start again at {at}: the cluster was built anew, or the files are of two clusters."
+        ));
+    }
+}

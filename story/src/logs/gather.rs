@@ -1,0 +1,275 @@
+//! Collects the events of all files in bounded memory.
+//!
+//! Like lines are folded as they come. When the events are too many all the same, the oldest go: chatter first.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::event::{Event, NOBODY, What, Who};
+use super::record::Record;
+use super::stamp::SECOND;
+use super::table::{Member, Said};
+use crate::At;
+
+/// The events that are kept: some thousand elections, in about 40 MB.
+const MAX_EVENTS: usize = 60_000;
+/// The bytes of a line that are quoted. The longest line that proves a cause fits.
+const MAX_QUOTE: usize = 420;
+/// Ids, addresses and names. A cluster that replaces a member every day has fewer in a year.
+const MAX_NAMES: usize = 2000;
+/// The length of each: a host name in Kubernetes with its port.
+const MAX_NAME: usize = 200;
+/// Sources: one for each file, and in a journal one for each start of a process.
+const MAX_SOURCES: usize = 4000;
+/// The members that one source or one line tells of. Clusters have seven voters at most.
+pub(super) const MAX_MEMBERS: usize = 64;
+/// The folds that one source has open: a few meanings for each peer.
+const MAX_OPEN: usize = 32;
+/// Threads write out of order, and some lines have whole seconds. A larger step back begins another source.
+const MAX_DISORDER: i64 = 2 * SECOND;
+
+/// A run of lines in one file, with one tag and one reader, whose time does not jump back.
+#[derive(Default)]
+pub(super) struct Source {
+    pub file: usize,
+    pub tag: String,
+    pub reader: usize,
+    pub first: At,
+    pub last: At,
+    pub lines: u64,
+    /// Some line has no time zone.
+    pub zoneless: bool,
+    /// The writers that its lines name, in the order of their first lines.
+    pub writers: Vec<Who>,
+    /// The writer of the latest line that names one.
+    writer: Option<Who>,
+    /// The members that it calls peers, and so is not.
+    pub peers: BTreeSet<Who>,
+    /// Every id and address in its lines.
+    pub mentions: BTreeSet<Who>,
+    /// The writer's name for people.
+    pub name: Option<Who>,
+    pub cluster: Option<Who>,
+    /// The source that it continues after a jump back in time.
+    pub continues: Option<usize>,
+    /// The lines that are older than the end of that source.
+    pub behind: u64,
+    /// The first member that joined after a start.
+    pub first_joined: Option<Who>,
+    started: bool,
+    /// The events that may take more lines.
+    open: Vec<usize>,
+}
+
+/// The texts that stand for members, and what belongs together.
+#[derive(Default)]
+pub(super) struct Names {
+    pub texts: Vec<String>,
+    indexes: BTreeMap<String, Who>,
+    /// When an address was first seen with an id.
+    pub addresses: BTreeMap<(Who, Who), At>,
+    /// The name for people of an id or an address.
+    pub labels: BTreeMap<Who, Who>,
+}
+
+impl Names {
+    fn index(&mut self, text: &str) -> Option<Who> {
+        if text.is_empty() || text.len() > MAX_NAME {
+            return None;
+        }
+        self.indexes.get(text).copied().or_else(|| {
+            (self.texts.len() < MAX_NAMES).then(|| {
+                self.indexes.insert(text.to_owned(), self.texts.len());
+                self.texts.push(text.to_owned());
+                self.texts.len() - 1
+            })
+        })
+    }
+
+    /// Notes what a line tells about a member. Returns its id, or else its address.
+    fn learn(&mut self, member: &Member, at: At, source: &mut Source) -> Option<Who> {
+        let (id, address) = (self.index(&member.id), self.index(&member.address));
+        let who = id.or(address)?;
+        if let (Some(id), Some(address)) = (id, address)
+            && self.addresses.len() < MAX_NAMES
+        {
+            let first = self.addresses.entry((address, id)).or_insert(at);
+            *first = at.min(*first);
+        }
+        if let Some(name) = self.index(member.name) {
+            self.labels.insert(who, name);
+        }
+        if source.mentions.len() < 2 * MAX_MEMBERS {
+            source.mentions.extend(id.into_iter().chain(address));
+        }
+        Some(who)
+    }
+}
+
+/// All that was read.
+#[derive(Default)]
+pub(super) struct Gathered {
+    pub sources: Vec<Source>,
+    pub events: Vec<Event>,
+    pub names: Names,
+    /// Chatter up to this time was dropped.
+    pub chatter_horizon: Option<At>,
+    /// All events up to this time were dropped.
+    pub horizon: Option<At>,
+    /// Lines were dropped, since the sources were too many.
+    pub crowded: bool,
+    /// The latest source of each tag in the current file.
+    tags: Vec<usize>,
+}
+
+impl Gathered {
+    pub fn begin_file(&mut self) {
+        self.tags.clear();
+    }
+
+    /// Takes one record, with its meaning if it has one.
+    pub fn add(&mut self, file: usize, number: u64, reader: usize, record: &Record, said: Option<Said>) {
+        let known = self.sources.len();
+        let Some(index) = self.source(file, reader, record) else {
+            self.crowded = true;
+            return;
+        };
+        if let Some(before) = self.sources[index].continues.filter(|_| index == known) {
+            let took = self.sources[before].last - record.stamp.at;
+            self.keep(Event { took, source: index, number, ..Event::new(What::ClockJump, record.stamp.at) }, record);
+        }
+        let behind =
+            self.sources[index].continues.is_some_and(|n| record.stamp.at < self.sources[n].last - MAX_DISORDER);
+        let source = &mut self.sources[index];
+        source.behind += u64::from(behind);
+        // A line of whole seconds was written after the line before it.
+        let at = if record.stamp.coarse {
+            source.last.clamp(record.stamp.at, record.stamp.at + SECOND - 1)
+        } else {
+            record.stamp.at
+        };
+        (source.first, source.last) = (source.first.min(at), source.last.max(at));
+        source.lines += 1;
+        source.zoneless |= !record.stamp.zoned;
+        if let Some(said) = said {
+            let event =
+                Event { at, last: at, coarse: record.stamp.coarse, source: index, number, ..self.name(index, said) };
+            if !matches!(event.what, What::Names | What::Joined) && !self.fold(&event) {
+                self.keep(event, record);
+            }
+        }
+    }
+
+    fn source(&mut self, file: usize, reader: usize, record: &Record) -> Option<usize> {
+        let (at, tag) = (record.stamp.at, record.tag);
+        let found = self.tags.iter().rposition(|&n| self.sources[n].reader == reader && self.sources[n].tag == tag);
+        let current = found.map(|position| self.tags[position]);
+        if current.is_some_and(|n| at >= self.sources[n].last - MAX_DISORDER) {
+            return current;
+        }
+        if self.sources.len() == MAX_SOURCES {
+            return None;
+        }
+        // The search stays short: a tag that falls out of the list begins another source.
+        if let Some(position) = found.or((self.tags.len() == MAX_MEMBERS).then_some(0)) {
+            self.tags.remove(position);
+        }
+        self.tags.push(self.sources.len());
+        let tag = tag[..tag.floor_char_boundary(MAX_NAME)].to_owned();
+        self.sources.push(Source { file, tag, reader, first: at, last: at, continues: current, ..Source::default() });
+        Some(self.sources.len() - 1)
+    }
+
+    /// Replaces the members of a line by indexes.
+    fn name(&mut self, index: usize, said: Said) -> Event {
+        let (source, names, mut event) = (&mut self.sources[index], &mut self.names, said.event);
+        if let Some(me) = names.learn(&said.me, event.at, source) {
+            event.signed = true;
+            if source.writer.replace(me) != Some(me) {
+                source.open.clear();
+                if !source.writers.contains(&me) && source.writers.len() < MAX_MEMBERS {
+                    source.writers.push(me);
+                }
+            }
+        } else if let Some(name) = names.index(said.me.name) {
+            source.name = Some(name);
+        }
+        event.me = source.writer.unwrap_or(NOBODY);
+        event.peer = names.learn(&said.peer, event.at, source);
+        event.leader = names.learn(&said.leader, event.at, source);
+        source.started |= event.what == What::Started;
+        if event.what == What::Joined && source.started {
+            source.first_joined = source.first_joined.or(event.peer);
+        }
+        // A member votes for itself, and lists of members hold the writer too.
+        let other = !matches!(event.what, What::GotVote | What::Added | What::Removed | What::Follows | What::Joined);
+        if other && source.peers.len() < 2 * MAX_MEMBERS {
+            source.peers.extend(event.peer.into_iter().chain(event.leader.filter(|_| event.what == What::TimedOut)));
+        }
+        for member in said.roster.iter().take(MAX_MEMBERS) {
+            names.learn(member, event.at, source);
+        }
+        if !said.voters.is_empty() {
+            let members = said.voters.iter().take(MAX_MEMBERS);
+            event.voters = members.filter_map(|m| names.learn(m, event.at, source).filter(|_| !m.learner)).collect();
+        }
+        if said.cluster != "0" {
+            source.cluster = names.index(said.cluster).or(source.cluster);
+        }
+        event
+    }
+
+    /// Adds an event to a like one, if it can.
+    fn fold(&mut self, event: &Event) -> bool {
+        let Some(length) = event.what.folds_for() else { return false };
+        let alike = |other: &Event| (other.what, other.peer, other.failure) == (event.what, event.peer, event.failure);
+        let open = &mut self.sources[event.source].open;
+        let Some(position) = open.iter().position(|&n| alike(&self.events[n])) else { return false };
+        let first = &mut self.events[open[position]];
+        // A silence that is shorter than the time since the first line is another silence.
+        if event.at - first.at > length || (event.what == What::Silent && event.took < event.at - first.at) {
+            open.swap_remove(position);
+            return false;
+        }
+        (first.count, first.last) = (first.count.saturating_add(1), first.last.max(event.at));
+        if event.what == What::SlowRequest {
+            first.took = first.took.max(event.took);
+        }
+        true
+    }
+
+    fn keep(&mut self, mut event: Event, record: &Record) {
+        if self.events.len() >= MAX_EVENTS {
+            self.forget();
+        }
+        if self.is_forgotten(&event) {
+            return;
+        }
+        let open = &mut self.sources[event.source].open;
+        if event.what.sets_role() {
+            open.clear();
+        } else if event.what.folds_for().is_some() && open.len() < MAX_OPEN {
+            open.push(self.events.len());
+        }
+        let quoted = &record.text[..record.text.floor_char_boundary(MAX_QUOTE)];
+        event.text = [quoted, if quoted.len() < record.text.len() { "…" } else { "" }].concat().into();
+        self.events.push(event);
+    }
+
+    fn is_forgotten(&self, event: &Event) -> bool {
+        Some(event.at) <= self.horizon || (Some(event.at) <= self.chatter_horizon && event.what.is_chatter())
+    }
+
+    /// Drops the older half of the chatter, or of all events if there is little chatter.
+    fn forget(&mut self) {
+        let chatter = self.events.iter().filter(|event| event.what.is_chatter()).count() > MAX_EVENTS / 4;
+        let chosen = self.events.iter().filter(|event| !chatter || event.what.is_chatter());
+        let mut times: Vec<At> = chosen.map(|event| event.at).collect();
+        let middle = times.len() / 2;
+        let horizon = if chatter { &mut self.chatter_horizon } else { &mut self.horizon };
+        *horizon = Some(*times.select_nth_unstable(middle).1);
+        let mut events = std::mem::take(&mut self.events);
+        events.retain(|event| !self.is_forgotten(event));
+        self.events = events;
+        self.sources.iter_mut().for_each(|source| source.open.clear());
+    }
+}

@@ -1,0 +1,143 @@
+//! The lines around the end of one leadership, and the questions that `cause` asks of them.
+
+use std::collections::BTreeMap;
+
+use super::cluster::Cluster;
+use super::event::{Event, Failure, MAX_FOLD, What, Who};
+use super::leaders::Led;
+use super::stamp::{MS, SECOND};
+use crate::At;
+use crate::time::of_day;
+
+/// A fault ends a leadership within this time: Consul's and Vault's followers wait up to 10 s.
+pub(super) const BEFORE: i64 = 12 * SECOND;
+/// Its traces come within this time: hashicorp/raft's requests time out after 10 s.
+const AFTER: i64 = 15 * SECOND;
+/// The followers of one leader miss it within this time of each other.
+const TOGETHER: i64 = 3 * SECOND;
+/// Clocks that seem right, and messages that are prompt, differ by less.
+pub(super) const SLACK: i64 = 100 * MS;
+/// The events on each side that one question reads. It keeps a flood of lines from making the search quadratic.
+pub(super) const MAX_READ: usize = 1000;
+
+pub(super) struct Scene<'a> {
+    pub cluster: &'a Cluster,
+    pub led: &'a Led<'a>,
+    pub next: Option<&'a Led<'a>>,
+    pub leader: Who,
+    pub name: &'a str,
+    /// The first line of a follower that misses the leader for good.
+    pub missed: Option<&'a Event>,
+    /// The first sign of the end.
+    pub onset: At,
+    /// The sign that decided it: the winner missed the leader, or the leader ended by itself.
+    pub lost: At,
+    events: &'a [Event],
+}
+
+impl<'a> Scene<'a> {
+    pub fn new(cluster: &'a Cluster, led: &'a Led<'a>, next: Option<&'a Led<'a>>, until: At) -> Self {
+        let around = |at: At, from: At, to: At| {
+            let [from, at, to] = [from, at, to].map(|at| cluster.events.partition_point(|event| event.at < at));
+            let from = from.max(at.saturating_sub(MAX_READ));
+            &cluster.events[from..to.min(at + MAX_READ).max(from)]
+        };
+        let mut losses = BTreeMap::new();
+        let horizon = next.filter(|next| next.won).map_or(until, |next| next.from.min(until + BEFORE)).max(until);
+        for event in around(until, led.from, horizon + SLACK).iter().filter(|event| event.me != led.leader) {
+            if event.leader == Some(led.leader) && matches!(event.what, What::TimedOut | What::LostLeader) {
+                losses.insert(event.me, event);
+            } else if event.leader == Some(led.leader) && event.what == What::Follows {
+                losses.remove(&event.me);
+            }
+        }
+        let decisive = next.and_then(|next| losses.get(&next.leader)).or(losses.values().max_by_key(|event| event.at));
+        let lost = decisive.map_or(until, |event| event.at.min(until));
+        let missed = losses.values().copied().filter(|event| event.at >= lost - TOGETHER).min_by_key(|event| event.at);
+        let onset = missed.map_or(lost, |event| event.at.min(lost));
+        let events = around(lost, onset - BEFORE - MAX_FOLD, lost + AFTER);
+        Self { cluster, led, next, leader: led.leader, name: cluster.name(led.leader), missed, onset, lost, events }
+    }
+
+    /// The events of the time in which the fault may have begun, up to its late traces.
+    pub fn events(&self) -> impl DoubleEndedIterator<Item = &'a Event> + Clone {
+        let from = (self.onset - BEFORE).max(self.led.from);
+        self.events.iter().filter(move |event| event.last.max(event.latest()) >= from)
+    }
+
+    /// The leader's own events up to the deciding sign, the latest first.
+    pub fn own_before(&self) -> impl Iterator<Item = &'a Event> + Clone {
+        let (from, slack) = (self.led.from, if self.led.line.coarse { SECOND } else { SLACK });
+        self.cluster.before(self.leader, self.lost + slack).take(MAX_READ).take_while(move |event| event.at >= from)
+    }
+
+    /// The leader's own events from the first sign on, however late they come.
+    pub fn own_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
+        let (from, won) = (self.onset - SLACK, self.led.line.at.min(self.led.from));
+        let own = self.cluster.since(self.leader, from - SECOND).take(MAX_READ);
+        own.filter(move |event| event.latest() >= from && event.at > won)
+    }
+
+    /// The others' lines about a connection to the leader that failed in this way.
+    pub fn failures_to(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
+        let leader = self.leader;
+        self.failures(failure).filter(move |event| event.me != leader && event.peer == Some(leader))
+    }
+
+    /// The leader's lines about a connection that failed in this way.
+    pub fn failures_from(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
+        let leader = self.leader;
+        self.failures(failure).filter(move |event| event.me == leader)
+    }
+
+    fn failures(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
+        // A timeout takes longer than an election, so an earlier one belongs to another fault.
+        let from = if failure == Failure::TimedOut { self.onset } else { At::MIN };
+        self.events()
+            .filter(move |event| event.what == What::Unreachable && event.failure == failure && event.last >= from)
+    }
+
+    /// The leader's line that says that it lost its quorum.
+    pub fn stepped_down(&self) -> Option<&'a Event> {
+        self.led.own_end.filter(|end| end.what == What::SteppedDown)
+    }
+
+    /// Whether the leader's log begins before the end. A quiet log can stop long before its writer does.
+    pub fn has_log(&self) -> bool {
+        self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
+    }
+
+    /// Whether a stall that ended with this line lasted when the leader was missed.
+    pub fn covers(&self, stall: &Event) -> bool {
+        let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
+        stall.took >= 500 * MS && stall.at - stall.took <= self.lost + late && stall.at >= self.onset - 5 * SLACK
+    }
+
+    /// The line in which `voter` takes a candidate's request at once.
+    pub fn answer(&self, campaign: &Event, voter: impl Fn(Who) -> bool) -> Option<&'a Event> {
+        let all = &self.cluster.events;
+        let soon = all[all.partition_point(|event| event.at < campaign.at - SECOND - SLACK)..].iter().take(MAX_READ);
+        soon.take_while(|event| event.at <= campaign.latest() + 2 * SLACK).find(|event| {
+            let answers = matches!(event.what, What::Heard | What::Voted | What::HigherTerm);
+            answers && event.peer == Some(campaign.me) && voter(event.me) && event.latest() >= campaign.at - SLACK
+        })
+    }
+
+    /// One sentence on how the others took over.
+    pub fn election(&self) -> String {
+        let missed = self.missed.map(|event| (self.cluster.name(event.me), of_day(event.at)));
+        let won = self.next.map(|next| {
+            let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
+            let when = if next.won { format!(" at {}", of_day(next.from)) } else { String::new() };
+            format!("{} won {term}{when}", self.cluster.name(next.leader))
+        });
+        match (missed, won) {
+            (Some((follower, at)), Some(won)) => format!("{follower} lost its leader at {at}, and {won}."),
+            (Some((follower, at)), None) => {
+                format!("{follower} lost its leader at {at}, and the logs show no later one.")
+            }
+            (None, Some(won)) => format!("{won}."),
+            (None, None) => "The logs show no later leader.".to_owned(),
+        }
+    }
+}

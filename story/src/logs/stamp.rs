@@ -1,0 +1,156 @@
+//! Reads the times and durations that Go programs and log collectors write.
+//!
+//! A library would need one format for each variant and would try them in turn. This runs once for every line.
+
+use time::{Date, Month};
+
+use crate::At;
+
+/// One millisecond on the axis.
+pub(super) const MS: i64 = 1000;
+/// One second on the axis.
+pub(super) const SECOND: i64 = 1000 * MS;
+/// Every time zone is a multiple of this.
+pub(super) const ZONE_STEP: i64 = 900 * SECOND;
+/// The Julian day of 1970-01-01.
+const EPOCH_DAY: i64 = 2_440_588;
+/// No duration in a log is longer than a year. The bound keeps sums of times far from overflow.
+const MAX_DURATION: f64 = 365.0 * 86_400e6;
+
+/// A time as a line tells it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stamp {
+    /// UTC; local time if `zoned` is false.
+    pub at: At,
+    pub zoned: bool,
+    /// It has whole seconds only.
+    pub coarse: bool,
+}
+
+impl Stamp {
+    /// Adds what the collector's time tells and the server's does not: the zone, or the fraction of a second.
+    pub fn refined(self, outer: Option<Stamp>) -> Stamp {
+        let Some(outer) = outer else { return self };
+        let mut stamp = self;
+        if outer.zoned && !self.zoned {
+            stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: true, ..self };
+        }
+        if stamp.coarse && !outer.coarse && (0..SECOND).contains(&(outer.at - stamp.at)) {
+            stamp = Stamp { at: outer.at, coarse: false, ..stamp };
+        }
+        stamp
+    }
+}
+
+/// The difference between two time zones that is nearest to `us`.
+pub(super) fn nearest_zone(us: i64) -> i64 {
+    (us + ZONE_STEP / 2).div_euclid(ZONE_STEP) * ZONE_STEP
+}
+
+/// Reads `2026-12-18T22:53:38.599+0530` or `2026/12/18 22:53:38` from the start of `text`, and returns the rest.
+pub(super) fn leading(text: &str) -> Option<(Stamp, &str)> {
+    let head: &[u8; 11] = text.as_bytes().first_chunk()?;
+    if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ')) {
+        return None;
+    }
+    on_day(digits(&head[..4])?, digits(&head[5..7])?, digits(&head[8..10])?, text.get(11..)?)
+}
+
+/// Reads journald's `Dec 18 22:53:38`, which has no year. Without a time `near` it, only the rest is returned.
+pub(super) fn syslog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
+    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    let name = text.get(..3)?;
+    let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
+    let day = digits(text.get(4..6)?.trim_start().as_bytes())?;
+    let (in_leap_year, rest) = on_day(1972, month, day, text.get(7..)?)?;
+    let stamp = near.and_then(|near| {
+        const YEAR: i64 = 31_556_952 * SECOND;
+        on_day(1972 + (near - in_leap_year.at + YEAR / 2).div_euclid(YEAR), month, day, text.get(7..)?)
+    });
+    Some((stamp.map(|(stamp, _)| stamp), rest))
+}
+
+fn on_day(year: i64, month: i64, day: i64, text: &str) -> Option<(Stamp, &str)> {
+    let date = Date::from_calendar_date(year as i32, Month::try_from(month as u8).ok()?, day as u8).ok()?;
+    let (clock, mut rest) = text.as_bytes().split_first_chunk::<8>()?;
+    if (clock[2], clock[5]) != (b':', b':') {
+        return None;
+    }
+    let minutes =
+        (i64::from(date.to_julian_day()) - EPOCH_DAY) * 1440 + digits(&clock[..2])? * 60 + digits(&clock[3..5])?;
+    let mut stamp = Stamp { at: (minutes * 60 + digits(&clock[6..])?) * SECOND, zoned: true, coarse: true };
+    if let [b'.', fraction @ ..] = rest {
+        let length = fraction.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        stamp.at += digits(&fraction[..length.min(6)])? * 10_i64.pow(6 - length.min(6) as u32);
+        (stamp.coarse, rest) = (false, &fraction[length..]);
+    }
+    match rest {
+        [b'Z', after @ ..] => rest = after,
+        [sign @ (b'+' | b'-'), a, b, b':', c, d, after @ ..] | [sign @ (b'+' | b'-'), a, b, c, d, after @ ..] => {
+            let zone = (digits(&[*a, *b])? * 60 + digits(&[*c, *d])?) * 60 * SECOND;
+            stamp.at -= if *sign == b'+' { zone } else { -zone };
+            rest = after;
+        }
+        _ => stamp.zoned = false,
+    }
+    Some((stamp, text.get(text.len() - rest.len()..)?))
+}
+
+fn digits(bytes: &[u8]) -> Option<i64> {
+    let sum = bytes.iter().try_fold(0, |sum, byte| byte.is_ascii_digit().then(|| sum * 10 + i64::from(byte - b'0')));
+    sum.filter(|_| !bytes.is_empty())
+}
+
+/// Reads a field that holds a time: a date, or seconds since 1970.
+pub(super) fn field(text: &str) -> Option<Stamp> {
+    leading(text).map(|(stamp, _)| stamp).or_else(|| {
+        let seconds = text.parse::<f64>().ok().filter(|seconds| (1e9..1e10).contains(seconds))?;
+        Some(Stamp { at: (seconds * 1e6) as At, zoned: true, coarse: false })
+    })
+}
+
+/// Reads a Go duration, such as `1m2.5s`. A bare number has nanoseconds (hclog), or seconds if it has a point (zap).
+pub(super) fn duration(text: &str) -> Option<i64> {
+    let (mut sum, mut rest) = (0.0, text);
+    while !rest.is_empty() {
+        let numeric = |byte: &u8| byte.is_ascii_digit() || *byte == b'.';
+        let (number, after) = rest.split_at(rest.bytes().take_while(numeric).count());
+        let (unit, after) = after.split_at(after.bytes().take_while(|byte| !numeric(byte)).count());
+        let us = match unit {
+            "" if number.contains('.') => 1e6,
+            "" | "ns" => 1e-3,
+            "µs" | "us" => 1.0,
+            "ms" => 1e3,
+            "s" => 1e6,
+            "m" => 60e6,
+            "h" => 3600e6,
+            _ => return None,
+        };
+        sum += number.parse::<f64>().ok()? * us;
+        rest = after;
+    }
+    Some(sum.min(MAX_DURATION) as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_counts_with_and_without_a_colon() {
+        let times = ["2026-12-18T23:29:33.308Z", "2026-12-19T04:59:33.308+0530", "2026-12-18T18:29:33.308000-05:00"];
+        assert_eq!(times.map(|text| field(text).unwrap().at), [1_797_636_573_308_000; 3]);
+    }
+
+    #[test]
+    fn a_time_without_a_year_takes_the_nearest_one() {
+        let near = field("2027-01-01T00:00:05Z").unwrap().at;
+        assert_eq!(syslog("Dec 31 23:59:59 host", Some(near)).unwrap().0.unwrap().at, near - 6 * SECOND);
+    }
+
+    #[test]
+    fn durations_come_in_all_of_gos_units() {
+        let read = ["1m2.5s", "502.5ms", "250µs", "501000000", "1.5"].map(|text| duration(text).unwrap());
+        assert_eq!(read, [62_500_000, 502_500, 250, 501_000, 1_500_000]);
+    }
+}

@@ -1,0 +1,131 @@
+//! Decides which sources belong to the cluster, and which member wrote each.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::event::{What, Who};
+use super::gather::{Gathered, Names, Source};
+use super::stamp::SECOND;
+use crate::At;
+
+/// An id of this length is random, so two clusters never share it. `n1` is in many clusters.
+pub(super) const UNIQUE_ID: usize = 12;
+/// A new member writes its address up to this long before a line pairs the address with its id.
+const JOINING: i64 = 60 * SECOND;
+
+/// The id that an address had at a time. An id, and an address without a known id, stand for themselves.
+pub(super) fn resolve(names: &Names, who: Who, at: At) -> Who {
+    let ids = names.addresses.range((who, 0)..=(who, Who::MAX)).map(|(&(_, id), &since)| (since, id));
+    let current = ids.clone().filter(|&(since, _)| since <= at + JOINING).max();
+    current.or_else(|| ids.min()).map_or(who, |(_, id)| id)
+}
+
+/// The sources of the cluster with the most writers, and those of other clusters.
+pub(super) fn split(gathered: &Gathered) -> (Vec<usize>, Vec<usize>) {
+    let Gathered { sources, names, .. } = gathered;
+    let mut events = vec![0_usize; sources.len()];
+    gathered.events.iter().filter(|event| event.what != What::ClockJump).for_each(|event| events[event.source] += 1);
+    let keys: Vec<BTreeSet<Who>> = sources.iter().map(|source| keys(source, names)).collect();
+    // Sources that share a key get one group.
+    let mut groups: Vec<usize> = (0..sources.len()).collect();
+    let mut first_with = BTreeMap::new();
+    for (n, source) in sources.iter().enumerate() {
+        for key in keys[n].iter().copied().chain(source.cluster) {
+            let (old, new) = (groups[n], groups[*first_with.entry((source.reader, key)).or_insert(n)]);
+            if old != new {
+                groups[..=n].iter_mut().filter(|group| **group == old).for_each(|group| *group = new);
+            }
+        }
+    }
+    let mut weights = BTreeMap::<_, (BTreeSet<_>, usize, Reverse<usize>)>::new();
+    for (n, source) in sources.iter().enumerate().filter(|&(n, _)| events[n] > 0) {
+        let (writers, sum, _) = weights.entry(groups[n]).or_insert((BTreeSet::new(), 0, Reverse(n)));
+        writers.insert(source.writers.first().copied().ok_or(source.file));
+        *sum += events[n];
+    }
+    let Some((&main, _)) = weights.iter().max_by_key(|(_, (writers, sum, first))| (writers.len(), *sum, *first)) else {
+        return (Vec::new(), Vec::new());
+    };
+    let of_main = || sources.iter().zip(&groups).filter(|&(_, &group)| group == main).map(|(source, _)| source);
+    let ids: Vec<Who> = of_main().filter_map(|source| source.cluster).collect();
+    let id = ids.iter().copied().max_by_key(|id| ids.iter().filter(|&other| other == id).count());
+    // A source that names only its writer cannot be told from a quiet member's.
+    let belongs = |&n: &usize| {
+        let same_id = id.zip(sources[n].cluster).is_none_or(|(a, b)| a == b);
+        sources[n].reader == sources[main].reader && same_id && (groups[n] == main || keys[n].len() < 2)
+    };
+    let (ours, mut others): (Vec<usize>, Vec<usize>) = (0..sources.len()).partition(belongs);
+    others.retain(|&n| events[n] > 0);
+    (ours, others)
+}
+
+/// What tells a source's cluster: its unique ids, and addresses that have none.
+fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
+    let is_address = |who: Who| names.texts[who].contains(':');
+    let is_unique = |who: Who| !is_address(who) && names.texts[who].len() >= UNIQUE_ID;
+    let paired = |who: Who| source.mentions.iter().any(|&id| is_unique(id) && names.addresses.contains_key(&(who, id)));
+    let key = |&who: &Who| match resolve(names, who, source.last) {
+        _ if paired(who) => None,
+        id if is_unique(id) => Some(id),
+        _ => is_address(who).then_some(who),
+    };
+    source.mentions.iter().filter_map(key).collect()
+}
+
+/// The first writer of each of `ours`, where the lines tell it.
+///
+/// hashicorp/raft's JSON never names the writer. It is the member that the source never calls a peer, and that writes
+/// no other source at that time. Other sources without a writer continue a file of the same name.
+pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> BTreeMap<usize, Who> {
+    let Gathered { sources, names, events, .. } = gathered;
+    let resolved = |set: &BTreeSet<Who>, at| set.iter().map(|&who| resolve(names, who, at)).collect::<BTreeSet<_>>();
+    let peers: BTreeMap<usize, _> = ours.iter().map(|&n| (n, resolved(&sources[n].peers, sources[n].last))).collect();
+    let mut found = BTreeMap::new();
+    for &n in ours {
+        let source = &sources[n];
+        let joined =
+            source.first_joined.map(|who| resolve(names, who, source.first)).filter(|who| !peers[&n].contains(who));
+        found.extend(
+            source.writers.first().map(|&who| resolve(names, who, source.first)).or(joined).map(|who| (n, who)),
+        );
+    }
+    let members: BTreeSet<Who> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
+    let in_raft = |what| matches!(what, What::Follower | What::Campaign | What::TimedOut | What::Heard | What::Silent);
+    let mut open: BTreeSet<usize> =
+        events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
+    // Each round can settle one more member of a cluster of seven.
+    for _ in 0..7 {
+        open.retain(|n| peers.contains_key(n) && !found.contains_key(n));
+        for &n in &open {
+            let overlaps = |other: &Source| other.first < sources[n].last && sources[n].first < other.last;
+            let busy: BTreeSet<Who> =
+                found.iter().filter(|&(&m, _)| overlaps(&sources[m])).map(|(_, &who)| who).collect();
+            let possible: Vec<Who> = members.difference(&peers[&n]).copied().collect();
+            let idle: Vec<Who> = possible.iter().copied().filter(|who| !busy.contains(who)).collect();
+            if let (&[who], _) | (_, &[who]) = (&possible[..], &idle[..]) {
+                found.insert(n, who);
+            }
+        }
+    }
+    let mut families = BTreeMap::<_, BTreeSet<Who>>::new();
+    for (&n, &who) in &found {
+        families.entry(family(&sources[n], files)).or_default().insert(who);
+    }
+    for &n in ours {
+        let before = sources[n].continues.filter(|_| !open.contains(&n)).and_then(|before| found.get(&before)).copied();
+        let only = families.get(&family(&sources[n], files)).filter(|all| all.len() == 1).and_then(BTreeSet::first);
+        if let Some(who) = only.copied().or(before).filter(|who| !peers[&n].contains(who)) {
+            found.entry(n).or_insert(who);
+        }
+    }
+    found
+}
+
+/// What the rotated files and the processes of one member have in common: `m1` of `m1.log.2`, `host etcd` of
+/// `host etcd[123]`.
+pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str) {
+    let file = files[source.file].as_str();
+    let tag =
+        source.tag.rfind('[').filter(|&start| start > 0).map_or(source.tag.as_str(), |start| &source.tag[..start]);
+    (file.rfind(".log").map_or(file, |end| &file[..end]), tag)
+}
