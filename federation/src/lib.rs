@@ -1,1 +1,25 @@
 //! Agents that survive their machines.
+//!
+//! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node runs
+//! which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
+//!
+//! Each layer imports only the layers before it.
+//!
+//! 1. [`types`] and [`rules`].
+//! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
+//! 3. The state machines: [`cluster`] and [`data`].
+//! 4. [`node`]: a host, a failure detector, and the leader's work.
+
+// Tests may; other code says with `expect` why the value is there.
+#![warn(clippy::unwrap_used)]
+
+pub mod agent;
+pub mod cluster;
+pub mod data;
+pub mod detector;
+pub mod join;
+pub mod node;
+pub mod rules;
+pub mod scheduler;
+pub mod topology;
+pub mod types;

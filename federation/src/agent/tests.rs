@@ -1,0 +1,87 @@
+//! Tests of the shipped programs and of the runtime's limits.
+
+use super::*;
+
+/// Runs requests one after the other. Returns the answers and the state.
+fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<Answer>, State) {
+    let (mut answers, mut state) = (Vec::new(), State::default());
+    for request in requests {
+        let (answer, change) = state.run(runtime, program, &Bytes::copy_from_slice(request));
+        state.apply(&change);
+        answers.push(answer);
+    }
+    (answers, state)
+}
+
+fn answers(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
+    session(&Wasm::shipped(), program, requests).0.into_iter().map(Result::unwrap).collect()
+}
+
+/// Runs a program that stores a key and then does `body`.
+fn after_a_write(body: &str) -> (Answer, State) {
+    let mut runtime = Wasm::shipped();
+    let text = format!(
+        r#"(module (import "agent" "set" (func $set (param i32 i32 i32 i32))) (memory (export "memory") 1)
+           (func $write (param i32) (call $set (i32.const 0) (i32.const 1) (i32.const 0) (local.get 0)))
+           (func (export "handle") (call $write (i32.const 1)) {body}))"#
+    );
+    runtime.install("test", text.as_bytes()).unwrap();
+    let (mut answers, state) = session(&runtime, "test", &[b""]);
+    (answers.remove(0), state)
+}
+
+#[test]
+fn the_counter_adds() {
+    let [zero, two, five, seven] = [0, 2, 5, 7].map(u64::to_le_bytes);
+    assert_eq!(answers("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
+}
+
+#[test]
+fn the_queue_gives_each_job_once_in_order() {
+    let [zero, one, two] = [0, 1, 2].map(u64::to_le_bytes);
+    let given = answers("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
+    assert_eq!(given, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
+}
+
+#[test]
+fn the_cache_evicts_the_key_that_shares_a_slot() {
+    let given = answers("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
+    assert_eq!(given, ["", "", "", "1", "", "", "", "3", "22"]);
+}
+
+#[test]
+fn a_request_that_fails_changes_nothing() {
+    assert_ne!(after_a_write("").1, State::default());
+    for (body, fault) in [
+        (
+            "(loop (drop (memory.grow (i32.const 0))) (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))",
+            Fault::OutOfFuel,
+        ),
+        ("unreachable", Fault::Trap),
+        ("(call $write (i32.const 65537))", Fault::Trap),
+        ("(loop (call $write (i32.const 65536)) (br 0))", Fault::TooLarge),
+        ("(if (i32.lt_s (memory.grow (i32.const 256)) (i32.const 0)) (then unreachable))", Fault::Trap),
+    ] {
+        assert_eq!(after_a_write(body), (Err(fault), State::default()), "{body}");
+    }
+    assert_eq!(session(&Wasm::shipped(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
+}
+
+#[test]
+fn a_program_that_is_no_agent_is_refused_in_one_line() {
+    let handle = r#"(func (export "handle"))"#;
+    let (foreign, greedy) =
+        (format!(r#"(module (import "os" "exit" (func)) {handle})"#), format!("(module (memory 257) {handle})"));
+    for text in ["hello", "(module)", &foreign, &greedy] {
+        let error = Wasm::shipped().install("test", text.as_bytes()).unwrap_err();
+        assert_eq!(error.to_string().lines().count(), 1);
+    }
+}
+
+#[test]
+fn equal_states_have_equal_digests_whatever_their_history() {
+    let runtime = Wasm::shipped();
+    let state = |requests: &[&[u8]]| session(&runtime, "cache", requests).1;
+    assert_eq!(state(&[b"a=1", b"b=2"]), state(&[b"b=77", b"a=1", b"b=2"]));
+    assert_ne!(state(&[b"a=1", b"b=2"]).digest(), state(&[b"a=2", b"b=1"]).digest());
+}

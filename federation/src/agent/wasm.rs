@@ -1,0 +1,195 @@
+//! How does a WebAssembly program run as an agent?
+//!
+//! Each request gets a new instance in the interpreter `wasmi`, with bounded fuel and memory. A program exports `memory`
+//! and the function `handle`. It may import five functions of the module `agent`, whose parameters are pairs of an
+//! address and a length:
+//!
+//! | function | what it does |
+//! | --- | --- |
+//! | `request(buffer) -> length` | copies as much of the request as fits |
+//! | `get(key, buffer) -> length` | copies as much of the value as fits; −1 if there is none |
+//! | `set(key, value)` | stores a value |
+//! | `delete(key)` | deletes a key |
+//! | `answer(bytes)` | sets the answer |
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use wasmi::{
+    Caller, CompilationMode, Config, EnforcedLimits, Engine, Error, Extern, Linker, Module, Store, StoreLimits,
+    StoreLimitsBuilder, TrapCode, TypedFunc,
+};
+
+use super::{Change, Fault, KEY_BYTES, MAX_CHANGE_BYTES, Runtime, State};
+
+/// The fuel of one request. An instruction costs about one unit, and so does each byte that an import copies.
+pub const FUEL: u64 = 2_000_000;
+/// The most memory of one instance.
+pub const MAX_MEMORY_BYTES: usize = 16 << 20;
+/// The most elements of its table.
+const MAX_TABLE: usize = 10_000;
+/// The longest program, which bounds the time to compile it.
+const MAX_PROGRAM_BYTES: usize = 4 << 20;
+
+/// The programs that come with the crate.
+const SHIPPED: [(&str, &str); 3] = [
+    ("counter", include_str!("../../agents/counter.wat")),
+    ("queue", include_str!("../../agents/queue.wat")),
+    ("cache", include_str!("../../agents/cache.wat")),
+];
+
+/// Why a program cannot be installed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProgramError {
+    /// It is longer than 4 MiB.
+    #[error("the program is longer than 4 MiB: make it smaller")]
+    TooLong,
+    /// It cannot be read, validated or instantiated.
+    #[error("this is not a WebAssembly agent that exports `handle` and imports only from `agent`: {0}")]
+    Invalid(String),
+}
+
+/// What one request sees and produces.
+#[derive(Debug)]
+struct Call {
+    state: State,
+    request: Bytes,
+    answer: Bytes,
+    change: Change,
+    written: u64,
+    limits: StoreLimits,
+}
+
+/// A runtime for WebAssembly programs.
+#[derive(Debug)]
+pub struct Wasm {
+    linker: Linker<Call>,
+    programs: BTreeMap<String, Module>,
+}
+
+impl Wasm {
+    /// A runtime with the programs `counter`, `queue` and `cache`.
+    #[must_use]
+    pub fn shipped() -> Self {
+        let mut config = Config::default();
+        // Lazy compilation would charge the first request for it.
+        config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
+        let linker = imports(&Engine::new(&config)).expect("the five imports have five names");
+        let mut runtime = Self { linker, programs: BTreeMap::new() };
+        for (name, text) in SHIPPED {
+            runtime.install(name, text.as_bytes()).expect("the tests run each shipped program");
+        }
+        runtime
+    }
+
+    /// Installs a program in the binary or the text format.
+    ///
+    /// # Errors
+    /// The bytes are not an agent.
+    pub fn install(&mut self, name: &str, program: &[u8]) -> Result<(), ProgramError> {
+        if program.len() > MAX_PROGRAM_BYTES {
+            return Err(ProgramError::TooLong);
+        }
+        let invalid = |error: &dyn ToString| ProgramError::Invalid(error.to_string().lines().take(1).collect());
+        let binary = wat::parse_bytes(program).map_err(|error| invalid(&error))?;
+        let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid(&error))?;
+        self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid(&error))?;
+        self.programs.insert(name.into(), module);
+        Ok(())
+    }
+
+    fn instantiate(
+        &self,
+        module: &Module,
+        state: State,
+        request: Bytes,
+    ) -> Result<(Store<Call>, TypedFunc<(), ()>), Error> {
+        let limits =
+            StoreLimitsBuilder::new().memories(1).memory_size(MAX_MEMORY_BYTES).tables(1).table_elements(MAX_TABLE);
+        let call = Call {
+            state,
+            request,
+            answer: Bytes::new(),
+            change: Change::default(),
+            written: 0,
+            limits: limits.build(),
+        };
+        let mut store = Store::new(self.linker.engine(), call);
+        store.limiter(|call| &mut call.limits);
+        store.set_fuel(FUEL)?;
+        let handle = self.linker.instantiate_and_start(&mut store, module)?.get_typed_func(&store, "handle")?;
+        Ok((store, handle))
+    }
+}
+
+impl Runtime for Wasm {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+        let module = self.programs.get(program).ok_or(Fault::NoProgram)?;
+        let (mut store, handle) = self.instantiate(module, state.clone(), request.clone()).map_err(|_| Fault::Trap)?;
+        let ended = handle.call(&mut store, ());
+        let call = store.into_data();
+        match ended {
+            Ok(()) => Ok((call.answer, call.change)),
+            Err(_) if call.written > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
+            Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => Err(Fault::OutOfFuel),
+            Err(_) => Err(Fault::Trap),
+        }
+    }
+}
+
+type Program<'a> = Caller<'a, Call>;
+
+fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
+    let mut linker = Linker::new(engine);
+    linker.func_wrap("agent", "request", |mut program: Program, at: u32, room: u32| {
+        let request = program.data().request.clone();
+        give(&mut program, at, room, &request)
+    })?;
+    linker.func_wrap("agent", "get", |mut program: Program, key: u32, length: u32, at: u32, room: u32| {
+        let key = take(&mut program, key, length)?;
+        let Call { change, state, .. } = program.data();
+        let value = change.0.get(&key).cloned().unwrap_or_else(|| state.get(&key).cloned());
+        value.map_or(Ok(-1), |value| give(&mut program, at, room, &value))
+    })?;
+    linker.func_wrap("agent", "set", |mut program: Program, key: u32, length: u32, at: u32, bytes: u32| {
+        let value = take(&mut program, at, bytes)?;
+        write(&mut program, key, length, Some(value))
+    })?;
+    linker.func_wrap("agent", "delete", |mut program: Program, key: u32, length: u32| {
+        write(&mut program, key, length, None)
+    })?;
+    linker.func_wrap("agent", "answer", |mut program: Program, at: u32, length: u32| {
+        take(&mut program, at, length).map(|answer| program.data_mut().answer = answer)
+    })?;
+    Ok(linker)
+}
+
+fn write(program: &mut Program, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
+    let key = take(program, key, length)?;
+    let call = program.data_mut();
+    call.written += KEY_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64);
+    if call.written > MAX_CHANGE_BYTES {
+        return Err(Error::new("the change is too large"));
+    }
+    call.change.0.insert(key, value);
+    Ok(())
+}
+
+fn take(program: &mut Program, at: u32, length: u32) -> Result<Bytes, Error> {
+    Ok(Bytes::copy_from_slice(window(program, at, length as usize)?))
+}
+
+fn give(program: &mut Program, at: u32, room: u32, bytes: &[u8]) -> Result<i32, Error> {
+    let fitting = bytes.get(..room as usize).unwrap_or(bytes);
+    window(program, at, fitting.len())?.copy_from_slice(fitting);
+    Ok(i32::try_from(bytes.len()).unwrap_or(i32::MAX))
+}
+
+/// A part of the program's memory, paid for in fuel.
+fn window<'a>(program: &'a mut Program, at: u32, length: usize) -> Result<&'a mut [u8], Error> {
+    let fuel = program.get_fuel()?.checked_sub(KEY_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
+    program.set_fuel(fuel)?;
+    let memory = program.get_export("memory").and_then(Extern::into_memory).ok_or(TrapCode::MemoryOutOfBounds)?;
+    let window = memory.data_mut(program).get_mut(at as usize..).and_then(|rest| rest.get_mut(..length));
+    Ok(window.ok_or(TrapCode::MemoryOutOfBounds)?)
+}

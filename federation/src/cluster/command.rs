@@ -1,0 +1,197 @@
+//! What does the cluster group take in, and what does it give out?
+
+use quorumscope_core::types::{LogIndex, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::{Health, Mode, Move, Role, Spec};
+use crate::detector::Verdict;
+use crate::join::{Application, JoinRefusal};
+use crate::scheduler::{Explanation, Filtered};
+use crate::topology::Topology;
+use crate::types::{AgentId, Epoch, Life};
+
+/// A command. It names the state that it is about, so a late or repeated one does no harm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// A node asks to become a member.
+    Join(Box<Application>),
+    /// A node begins a life, with empty memory.
+    Up(NodeId, Life),
+    /// A node contradicts the suspicion at this index.
+    Refute(NodeId, LogIndex),
+    /// A node has done a step of a move.
+    Report(NodeId, AgentId, Fact),
+    /// The leader suspends a node: its lease is not renewed.
+    Suspect(Verdict),
+    /// The leader has waited out the lease of the node that became suspect at this index.
+    Confirm(NodeId, LogIndex),
+    /// An operator creates agents, all or none.
+    Spawn(Vec<Spec>),
+    /// An operator moves an agent.
+    Migrate {
+        /// The agent.
+        agent: AgentId,
+        /// Its present epoch.
+        epoch: Epoch,
+        /// The target. Without one the scheduler chooses.
+        to: Option<NodeId>,
+        /// How it moves.
+        mode: Mode,
+    },
+    /// An operator aborts the move of an agent in this epoch.
+    Abort(AgentId, Epoch),
+    /// An operator shuts a node out for good.
+    Quarantine(NodeId),
+}
+
+/// A step of a move that only one node can know of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fact {
+    /// The source serves no more in this epoch.
+    Quiesced(Epoch),
+    /// The data group has the source's checkpoint.
+    Serialized(Epoch),
+    /// The target has caught up.
+    Ready(Epoch),
+    /// The node has deleted the copy that this entry reserved.
+    Cleaned(LogIndex),
+}
+
+/// Why a command has changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    /// The bytes are no command.
+    #[error("the cluster cannot read this command: use the same version on all nodes")]
+    Malformed,
+    /// The state that the command names has passed.
+    #[error("the cluster has changed since this command was made: look at it again")]
+    Outdated,
+    /// The roster refuses a node.
+    #[error(transparent)]
+    Join(#[from] JoinRefusal),
+    /// The node is not in the roster.
+    #[error("{0} is not a member: join it with a token")]
+    NotAMember(NodeId),
+    /// The node is in quarantine.
+    #[error("{0} is in quarantine: join the machine as a new node")]
+    Quarantined(NodeId),
+    /// No agent has this number.
+    #[error("there is no agent {0}: spawn it first")]
+    NoAgent(AgentId),
+    /// Another agent has the name.
+    #[error("another agent has this name: choose a new one")]
+    NameTaken,
+    /// A [`Spec`] is out of bounds.
+    #[error("an agent takes 1 to 9 replicas, names of 1 to 64 bytes, and at most 16 data nodes and 16 related agents")]
+    BadSpec,
+    /// The cluster would pass [`MAX_AGENTS`](super::MAX_AGENTS).
+    #[error("the cluster cannot take so many agents: spawn fewer")]
+    TooManyAgents,
+    /// The agent is pending, moving, or on a suspect node.
+    #[error("{0} is moving or has no healthy host: wait and ask again")]
+    NotSettled(AgentId),
+    /// The named target fails a filter.
+    #[error("{0} {1}: choose another target")]
+    BadTarget(NodeId, Filtered),
+    /// No node passes the filter.
+    #[error("no other node fits the agent: add a node or free one")]
+    NoTarget,
+}
+
+/// Why a node got a copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Choice {
+    /// The scheduler chose it. Only a group that [explains](super::ClusterGroup::explaining) has the explanation.
+    Scheduled(Option<Explanation>),
+    /// The operator named it.
+    Named,
+    /// It had a copy in this role, and the holder is gone.
+    Promoted(Role),
+}
+
+/// Why a move was aborted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AbortCause {
+    /// The target is suspect, down or restarted.
+    TargetLost,
+    /// The move took too long.
+    Deadline,
+    /// An operator asked.
+    Operator,
+}
+
+/// What an entry has decided. Decisions are for people; no logic reads them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// A node became a member.
+    Joined(NodeId),
+    /// A node began a life.
+    Up(NodeId, Life),
+    /// A node became suspect.
+    Suspected(Verdict),
+    /// A node was shut out.
+    Quarantined(NodeId),
+    /// A suspect node is up again.
+    Refuted(NodeId),
+    /// A suspect node is down, and its copies are gone.
+    Confirmed(NodeId),
+    /// A node got a copy of an agent, or a new role for its copy.
+    Placed {
+        /// The agent.
+        agent: AgentId,
+        /// The node.
+        node: NodeId,
+        /// The role of the copy.
+        role: Role,
+        /// The agent's epoch.
+        epoch: Epoch,
+        /// Why this node.
+        choice: Choice,
+    },
+    /// An agent has no holder, and no node fits.
+    Pending(AgentId, Option<Explanation>),
+    /// A step of a move is done.
+    Reported(NodeId, AgentId, Fact),
+    /// The target of a move became the holder, in this epoch.
+    Resumed(NodeId, AgentId, Epoch),
+    /// The source of a move stays the holder, in this epoch.
+    Aborted(AgentId, Epoch, AbortCause),
+}
+
+/// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct View {
+    /// The node's latest life.
+    pub life: Life,
+    /// Its health.
+    pub health: Health,
+    /// Whether it is in quarantine.
+    pub quarantined: bool,
+    /// The topology in force.
+    pub topology: Topology,
+    /// The nodes that it probes, each with the entry that declared it up.
+    pub watched: Vec<(NodeId, LogIndex)>,
+    /// Its helpers and the receivers of its rumours.
+    pub peers: Vec<NodeId>,
+    /// Its copies.
+    pub assignments: Vec<Assignment>,
+}
+
+/// One copy that a node has to keep or delete.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignment {
+    /// The agent.
+    pub agent: AgentId,
+    /// The name of its program.
+    pub program: String,
+    /// The role of the copy.
+    pub role: Role,
+    /// The entry that reserved the copy.
+    pub reservation: LogIndex,
+    /// The agent's epoch.
+    pub epoch: Epoch,
+    /// The node that holds the epoch.
+    pub holder: Option<NodeId>,
+    /// The move under way.
+    pub moving: Option<Move>,
+}

@@ -1,0 +1,326 @@
+//! The cluster group's state machine: which nodes are up, and which node runs which agent in which epoch.
+//!
+//! A node goes from up to suspect, and from there back to up or on to down. An agent's epoch passes to another process
+//! only after its holder has quiesced, is confirmed down, or has restarted.
+//!
+//! No coordinator drives a move. Each node reports the facts that it knows, and `settle` draws the consequences after
+//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, then `settle`.
+
+mod apply;
+mod command;
+mod settle;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::executor::Machine;
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, LogIndex, NodeId, Span, Wall};
+use serde::{Deserialize, Serialize};
+
+pub use command::{AbortCause, Assignment, Choice, Command, Decision, Fact, Refusal, View};
+
+use crate::join::{Genesis, Roster};
+use crate::rules::Rules;
+use crate::scheduler::Score;
+use crate::topology::Topology;
+use crate::types::{AgentId, Epoch, Kind, Life, Resources, Zone, decode, digest, encode};
+
+/// The most agents in a cluster. Each entry looks at all of them.
+pub const MAX_AGENTS: usize = 65_536;
+
+/// What an operator says about an agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Spec {
+    /// Its name, unique in the cluster.
+    pub name: String,
+    /// The name of its program.
+    pub program: String,
+    /// What each copy reserves.
+    pub need: Resources,
+    /// The number of copies: the holder and its standbys.
+    pub replicas: u8,
+    /// The only kind of node that it runs on.
+    pub kind: Option<Kind>,
+    /// The zone that it prefers.
+    pub zone: Option<Zone>,
+    /// The nodes that have its input data.
+    pub data: Vec<NodeId>,
+    /// The agents that it likes to run beside.
+    pub related: Vec<AgentId>,
+}
+
+/// What the log says about a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Health {
+    /// It has no copies. It has not started yet, or its suspicion was confirmed.
+    #[default]
+    Down,
+    /// It can renew its lease.
+    Up,
+    /// It cannot renew its lease, since the entry with this index and log time.
+    Suspect(LogIndex, Wall),
+}
+
+/// A member that has been up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Member {
+    /// Its latest life.
+    pub life: Life,
+    /// Its health.
+    pub health: Health,
+    /// The entry that last declared it up.
+    pub since: LogIndex,
+    /// The entry that last changed its health or one of its agents.
+    pub changed: LogIndex,
+}
+
+/// What a copy of an agent is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Role {
+    /// It holds the epoch and serves.
+    Holder,
+    /// It follows the history, to take over quickly.
+    Standby,
+    /// The agent is moving to it.
+    Target,
+    /// Its node has to delete it.
+    Leaving,
+}
+
+/// A node's capacity, reserved for one copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Reservation {
+    /// The role of the copy.
+    pub role: Role,
+    /// The entry that made it.
+    pub index: LogIndex,
+    /// The node's score at that entry.
+    pub score: Score,
+}
+
+/// How an agent moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Mode {
+    /// The source serves until the target has caught up.
+    Live,
+    /// The source stops first.
+    StopStart,
+}
+
+impl Mode {
+    /// After this much log time the move is aborted. Clients wait during all of a stop-start move.
+    #[must_use]
+    pub fn deadline(self) -> Span {
+        match self {
+            Self::Live => Span::from_secs(30),
+            Self::StopStart => Span::from_secs(5),
+        }
+    }
+}
+
+/// A move up to its fourth step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Move {
+    /// How the agent moves.
+    pub mode: Mode,
+    /// The log time of its abort.
+    pub deadline: Wall,
+    /// Step 1 is done.
+    pub quiesced: bool,
+    /// Step 2 is done, or the source is lost.
+    pub serialized: bool,
+    /// Step 3 is done.
+    pub ready: bool,
+}
+
+/// What the log says about an agent.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Agent {
+    /// What the operator asked for.
+    pub spec: Spec,
+    /// Its latest epoch.
+    pub epoch: Epoch,
+    /// Its copies, sorted by node. Without a holder the agent is pending.
+    pub copies: Vec<(NodeId, Reservation)>,
+    /// The move under way.
+    pub moving: Option<Move>,
+    /// The entry that created it or last took its holder.
+    orphaned: LogIndex,
+}
+
+impl Agent {
+    /// The nodes whose copy has this role.
+    pub fn nodes(&self, role: Role) -> impl Iterator<Item = NodeId> {
+        self.copies.iter().filter(move |(_, copy)| copy.role == role).map(|(node, _)| *node)
+    }
+
+    /// The node that holds the epoch.
+    #[must_use]
+    pub fn holder(&self) -> Option<NodeId> {
+        self.nodes(Role::Holder).next()
+    }
+
+    /// The copy on a node.
+    #[must_use]
+    pub fn copy(&self, node: NodeId) -> Option<Reservation> {
+        self.copies.iter().find(|(host, _)| *host == node).map(|(_, copy)| *copy)
+    }
+}
+
+/// The decided state.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Cluster {
+    /// The last applied entry.
+    pub index: LogIndex,
+    /// Its log time.
+    pub log_time: Wall,
+    /// The admitted nodes.
+    pub roster: Roster,
+    /// Those of them that have been up.
+    pub members: BTreeMap<NodeId, Member>,
+    /// The agents.
+    pub agents: BTreeMap<AgentId, Agent>,
+    /// Whether the last entry left placements to the next.
+    pub backlog: bool,
+    names: BTreeMap<String, AgentId>,
+    topology: Option<Topology>,
+}
+
+impl Cluster {
+    /// The topology in force.
+    #[must_use]
+    pub fn topology(&self) -> Topology {
+        self.topology.unwrap_or(Topology::for_size(self.roster.members().len()))
+    }
+
+    /// Whether a node is up and not suspect.
+    #[must_use]
+    pub fn is_up(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.health == Health::Up)
+    }
+
+    /// What is decided about a node that has been up.
+    #[must_use]
+    pub fn view(&self, node: NodeId) -> Option<View> {
+        let (member, admitted, topology) = (self.members.get(&node)?, self.roster.members(), self.topology());
+        let living = self.members.iter().filter(|(_, member)| member.health != Health::Down);
+        let living = living.filter_map(|(id, _)| Some((*id, admitted.get(id)?.applicant.profile)));
+        let links = topology.links(node, living.collect());
+        let assignments = self.agents.iter().filter_map(|(id, agent)| {
+            let Reservation { role, index: reservation, .. } = agent.copy(node)?;
+            let (program, holder) = (agent.spec.program.clone(), agent.holder());
+            Some(Assignment {
+                agent: *id,
+                program,
+                role,
+                reservation,
+                epoch: agent.epoch,
+                holder,
+                moving: agent.moving,
+            })
+        });
+        Some(View {
+            life: member.life,
+            health: member.health,
+            quarantined: admitted.get(&node)?.quarantined,
+            topology,
+            watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
+            peers: links.peers,
+            assignments: assignments.collect(),
+        })
+    }
+}
+
+/// A replica's state of the cluster group. A read takes a [`NodeId`] and gives its optional [`View`].
+#[derive(Clone, Debug)]
+pub struct ClusterGroup {
+    rules: Rules,
+    explains: bool,
+    state: Cluster,
+    decisions: Vec<Decision>,
+}
+
+impl ClusterGroup {
+    /// The state before the first entry.
+    #[must_use]
+    pub fn new(genesis: &Genesis, rules: Rules) -> Self {
+        let state = Cluster {
+            index: LogIndex::ZERO,
+            log_time: Wall(0),
+            roster: Roster::new(genesis),
+            members: BTreeMap::new(),
+            agents: BTreeMap::new(),
+            backlog: false,
+            names: BTreeMap::new(),
+            topology: genesis.topology,
+        };
+        Self { rules, explains: false, state, decisions: Vec::new() }
+    }
+
+    /// Makes each placement judge every node, for its [`Decision`]. The state stays the same.
+    #[must_use]
+    pub fn explaining(self) -> Self {
+        Self { explains: true, ..self }
+    }
+
+    /// The decided state.
+    #[must_use]
+    pub fn state(&self) -> &Cluster {
+        &self.state
+    }
+
+    /// What the last entry has decided.
+    #[must_use]
+    pub fn decisions(&self) -> &[Decision] {
+        &self.decisions
+    }
+
+    /// Applies one entry. Without a command only log time passes.
+    ///
+    /// # Errors
+    /// The command has changed nothing.
+    pub fn execute(&mut self, index: LogIndex, log_time: Wall, command: Option<Command>) -> Result<(), Refusal> {
+        (self.state.index, self.state.log_time) = (index, log_time);
+        self.decisions.clear();
+        let answer = command.map_or(Err(Refusal::Malformed), |command| self.on_command(command));
+        self.settle();
+        answer
+    }
+}
+
+impl Machine for ClusterGroup {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        let payload = (entry.kind == EntryKind::Command).then_some(&entry.payload);
+        let answer = self.execute(entry.index, entry.log_time, payload.and_then(|payload| decode(payload)));
+        payload.map(|_| Applied {
+            index: entry.index,
+            client: entry.client,
+            number: entry.number,
+            result: encode(&answer),
+        })
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        encode(&decode(query).and_then(|node| self.state.view(node)))
+    }
+
+    fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        (digest(&self.state), encode(&self.state))
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        self.state = decode(&snapshot.data).ok_or(NotAState)?;
+        Ok(())
+    }
+
+    fn next_expiry(&self) -> Option<Wall> {
+        let deadlines = self.state.agents.values().filter_map(|agent| Some(agent.moving?.deadline));
+        deadlines.chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
+    }
+}

@@ -1,0 +1,89 @@
+//! Tests of φ and of the detector's traps. The simulation has the witnesses of its rules.
+
+use super::*;
+use crate::topology::Timing;
+
+const SETTINGS: Detection = Timing::SMALL.detection;
+const WATCHED: NodeId = NodeId(2);
+const ACK: Probe = Probe::Ack { origin: None, leased: true };
+
+fn at(millis: u64) -> Mono {
+    Mono(millis * 1_000)
+}
+
+fn detector() -> Detector {
+    let mut detector = Detector::new(NodeId(1), SETTINGS, Timing::SMALL.lease, Rules::default(), at(0));
+    detector.watch(at(0), &[(WATCHED, LogIndex(1))], &[2, 3, 4, 5, 6].map(NodeId));
+    detector
+}
+
+/// Ticks every 50 ms from `from` on, without answers. Returns the time of the verdict.
+fn verdict_after(detector: &mut Detector, from: u64) -> u64 {
+    let judged = |millis: &u64| {
+        detector.tick(at(*millis), |_, _| ());
+        detector.verdicts().next().is_some()
+    };
+    (from..from + 100_000).step_by(50).find(judged).unwrap()
+}
+
+#[test]
+fn phi_follows_the_tail_of_the_normal_distribution() {
+    let accrual = Accrual::new(SETTINGS);
+    // The mean and the allowed pause make 500 ms, and one deviation is 50 ms.
+    for deviations in [0.0, 1.0, 2.1, 3.3, 5.0, 7.6_f64] {
+        let density = |step: u32| (-(deviations + (f64::from(step) + 0.5) / 1e3).powi(2) / 2.0).exp();
+        let tail = (0..8_000).map(density).sum::<f64>() / 1e3 / core::f64::consts::TAU.sqrt();
+        let phi = accrual.phi(Span(500_000 + (deviations * 50_000.0) as u64));
+        assert!((f64::from(phi.0) + 1e3 * tail.log10()).abs() < 5.0, "{phi} at {deviations}");
+    }
+}
+
+#[test]
+fn phi_only_rises_stays_finite_and_reaches_eight_at_the_patience() {
+    let mut accrual = Accrual::new(SETTINGS);
+    for interval in [250_000, 0, 900_000, u64::MAX] {
+        accrual.learn(Span(interval));
+        assert!((0..64).map(|bits| accrual.phi(Span(1 << bits))).is_sorted());
+        assert_eq!((accrual.phi(Span(u64::MAX)), accrual.phi(accrual.patience())), (Phi::MAX, Phi::DOUBT));
+    }
+}
+
+#[test]
+fn a_node_that_never_answers_gets_a_verdict_one_interval_after_the_doubt() {
+    let mut detector = detector();
+    assert_eq!(verdict_after(&mut detector, 0), 1_050);
+    assert!(matches!(detector.verdicts().next().unwrap().cause, Cause::Silent { helpers: 3, phi: Phi::MAX, .. }));
+}
+
+#[test]
+fn an_answer_through_a_helper_ends_the_verdict() {
+    let mut detector = detector();
+    let now = at(verdict_after(&mut detector, 0));
+    detector.receive(now, NodeId(3), Probe::AckFor { node: WATCHED, leased: true }, true);
+    assert_eq!((detector.verdicts().count(), detector.phi(now, WATCHED)), (0, Some(Phi(0))));
+}
+
+#[test]
+fn an_outage_of_a_minute_does_not_slow_the_next_verdict() {
+    let mut detector = detector();
+    for millis in (0..=90_000).step_by(250) {
+        detector.tick(at(millis), |_, _| ());
+        if millis <= 30_000 || millis == 90_000 {
+            detector.receive(at(millis), WATCHED, ACK, true);
+        }
+    }
+    assert!(verdict_after(&mut detector, 90_000) <= 91_100);
+}
+
+#[test]
+fn after_its_own_pause_a_node_counts_silence_anew() {
+    assert_eq!(verdict_after(&mut detector(), 10_000), 11_050);
+}
+
+#[test]
+fn a_node_that_the_log_declares_up_again_starts_without_a_verdict() {
+    let mut detector = detector();
+    let now = verdict_after(&mut detector, 0);
+    detector.watch(at(now), &[(WATCHED, LogIndex(7))], &[NodeId(3)]);
+    assert_eq!(verdict_after(&mut detector, now), now + 1_050);
+}

@@ -1,0 +1,290 @@
+//! How does a host run one copy of an agent?
+//!
+//! A holder acquires its epoch, loads the history, and serves. It sends one record at a time, and changes its memory only
+//! when the data group has accepted that record. So the memory is always a prefix of the history.
+//!
+//! [`AgentCopy::drive`] looks at the assignment and does the next thing. It does not matter which views the host missed.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::types::{Mono, NodeId};
+
+use super::link::{Link, Topic};
+use super::{Config, Effect, Event, Message, Reply, Request, Step};
+use crate::agent::{Change, State};
+use crate::cluster::{self, Assignment, Fact, Mode, Role};
+use crate::data::{Command, Load, Loaded, Operation, Outcome, Receipt, Record};
+use crate::rules::Rule;
+use crate::types::{Seq, decode};
+
+/// The most requests that wait for one agent.
+const MAX_QUEUE: usize = 1_024;
+/// A target has caught up when a load brings no more than this. Clients wait for about as much after the quiesce.
+const CAUGHT_UP_BYTES: usize = 64 << 10;
+
+/// What a copy needs from its node for one step.
+pub(super) struct Context<'a> {
+    pub config: &'a Config,
+    pub now: Mono,
+    pub leased: bool,
+    pub link: &'a mut Link,
+    pub out: &'a mut Vec<Effect>,
+}
+
+/// The open question to the data group.
+#[derive(Clone, Debug)]
+enum Awaited {
+    Acquire,
+    Load,
+    Checkpoint,
+    Record(Request, Change),
+}
+
+/// What a copy has done in its present role and epoch.
+#[derive(Clone, Debug, Default)]
+struct Progress {
+    acquired: bool,
+    loaded: bool,
+    fenced: bool,
+    next_load: Mono,
+    moving: MoveProgress,
+}
+
+#[derive(Clone, Debug, Default)]
+struct MoveProgress {
+    quiesced: bool,
+    checkpointed: bool,
+    transferring: bool,
+    caught_up: bool,
+    /// The last fact that went to the link, which repeats it until it is applied.
+    reported: Option<Fact>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct AgentCopy {
+    assignment: Assignment,
+    /// `None` once the copy is deleted.
+    memory: Option<(Seq, State)>,
+    queue: VecDeque<Request>,
+    awaited: Option<Awaited>,
+    progress: Progress,
+}
+
+impl AgentCopy {
+    pub(super) fn new(assignment: Assignment) -> Self {
+        Self { assignment, memory: None, queue: VecDeque::new(), awaited: None, progress: Progress::default() }
+    }
+
+    pub(super) fn has_memory(&self) -> bool {
+        self.memory.is_some()
+    }
+
+    pub(super) fn assign(&mut self, new: Assignment, cx: &mut Context) {
+        let old = core::mem::replace(&mut self.assignment, new);
+        let Assignment { agent, role, epoch, reservation, holder, .. } = self.assignment;
+        if (old.role, old.epoch, old.reservation) != (role, epoch, reservation) {
+            // An open record may still be accepted. The session then answers its repetition.
+            if let Some(Awaited::Record(request, _)) = self.awaited.take() {
+                self.queue.push_front(request);
+            }
+            cx.link.cancel(|topic| topic == Topic::History(agent));
+            self.progress = Progress::default();
+        }
+        if self.assignment.moving.is_none() && role != Role::Leaving {
+            self.progress.moving = MoveProgress::default();
+        }
+        match (old.role, role) {
+            (Role::Target, Role::Holder) => self.begin(Step::Resume, cx),
+            (Role::Holder, Role::Leaving) => self.begin(Step::Reroute, cx),
+            _ => {}
+        }
+        if role == Role::Leaving {
+            let forward = |request| Some(Effect::Send(holder?, Message::Request(request)));
+            cx.out.extend(self.queue.drain(..).filter_map(forward));
+        } else {
+            self.memory.get_or_insert_default();
+        }
+        self.drive(cx);
+    }
+
+    pub(super) fn tick(&mut self, cx: &mut Context) {
+        if self.assignment.role == Role::Leaving && self.memory.take().is_some() {
+            self.begin(Step::CleanUp, cx);
+        }
+        self.drive(cx);
+    }
+
+    pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
+        // A client that asks again no longer waits for its earlier request.
+        self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
+        if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
+            let holder: Option<NodeId> = self.assignment.holder.filter(|holder| *holder != cx.config.id);
+            reply(&request, Reply::Elsewhere(holder), cx);
+        } else if request.read && self.serves() {
+            self.run(request, cx);
+        } else if self.queue.len() >= MAX_QUEUE {
+            reply(&request, Reply::Overloaded, cx);
+        } else if !matches!(&self.awaited, Some(Awaited::Record(open, _)) if *open == request) {
+            self.queue.push_back(request);
+            self.drive(cx);
+        }
+    }
+
+    /// Takes the data group's answer. If it cannot be read, `drive` asks again.
+    pub(super) fn on_answer(&mut self, bytes: &[u8], cx: &mut Context) {
+        let was_loaded = self.progress.acquired && self.progress.loaded;
+        match self.awaited.take() {
+            Some(Awaited::Load) => decode(bytes).into_iter().for_each(|loaded| self.on_loaded(loaded, bytes.len(), cx)),
+            Some(awaited) => self.on_outcome(awaited, decode(bytes).unwrap_or(Outcome::Malformed), cx),
+            None => {}
+        }
+        if let Some((seq, _)) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
+            cx.out.push(Effect::Note(Event::Serving(self.assignment.agent, self.assignment.epoch, *seq)));
+        }
+        self.drive(cx);
+    }
+
+    fn on_loaded(&mut self, loaded: Loaded, bytes: usize, cx: &Context) {
+        let Some((seq, state)) = &mut self.memory else { return };
+        if let Some(checkpoint) = loaded.checkpoint {
+            *state = checkpoint;
+        }
+        loaded.changes.iter().for_each(|change| state.apply(change));
+        *seq = loaded.seq;
+        (self.progress.loaded, self.progress.next_load) = (true, cx.now + cx.config.timing.renewal());
+        self.progress.moving.caught_up |= self.progress.moving.transferring && bytes <= CAUGHT_UP_BYTES;
+    }
+
+    fn on_outcome(&mut self, awaited: Awaited, outcome: Outcome, cx: &mut Context) {
+        match (outcome, awaited) {
+            (Outcome::Done, Awaited::Acquire) => self.progress.acquired = true,
+            (Outcome::Done, Awaited::Checkpoint) => self.progress.moving.checkpointed = true,
+            (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
+                self.on_recorded(receipt, &request, &change, cx)
+            }
+            (Outcome::TooManyClients, Awaited::Record(request, _)) => reply(&request, Reply::Overloaded, cx),
+            (Outcome::Fenced, _) => {
+                self.progress.fenced = true;
+                cx.out.push(Effect::Note(Event::Fenced(self.assignment.agent, self.assignment.epoch)));
+            }
+            (Outcome::Diverged, _) => (self.memory, self.progress.loaded) = (Some(Default::default()), false),
+            (
+                Outcome::Done | Outcome::Recorded(_) | Outcome::TooManyClients | Outcome::Outdated | Outcome::Malformed,
+                _,
+            ) => {}
+        }
+    }
+
+    /// The receipt may be that of an earlier record of the same request, whose change the memory has already.
+    fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &Change, cx: &mut Context) {
+        let Some((last, state)) = &mut self.memory else { return };
+        let Receipt { epoch, seq, answer, .. } = receipt;
+        if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
+            state.apply(change);
+            *last = last.next();
+        }
+        reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
+    }
+
+    fn serves(&self) -> bool {
+        let progress = &self.progress;
+        progress.acquired && progress.loaded && !progress.fenced && !progress.moving.quiesced
+    }
+
+    fn drive(&mut self, cx: &mut Context) {
+        let moving = self.assignment.moving;
+        let must_stop = moving.is_some_and(|moving| moving.mode == Mode::StopStart || moving.ready);
+        if self.assignment.role == Role::Holder && must_stop && !self.progress.moving.quiesced {
+            self.progress.moving.quiesced = true;
+            self.begin(Step::Quiesce, cx);
+        }
+        if self.awaited.is_none() && !self.progress.fenced {
+            match self.assignment.role {
+                Role::Holder => self.drive_holder(cx),
+                Role::Target if moving.is_some_and(|moving| moving.serialized) && !self.progress.moving.caught_up => {
+                    if !core::mem::replace(&mut self.progress.moving.transferring, true) {
+                        self.begin(Step::Transfer, cx);
+                    }
+                    self.load(cx);
+                }
+                Role::Standby if cx.now >= self.progress.next_load => self.load(cx),
+                Role::Target | Role::Standby | Role::Leaving => {}
+            }
+        }
+        if let Some(fact) = self.fact().filter(|fact| self.progress.moving.reported != Some(*fact)) {
+            let agent = self.assignment.agent;
+            self.progress.moving.reported = Some(fact);
+            cx.link.command(cx.now, Topic::Report(agent), &cluster::Command::Report(cx.config.id, agent, fact), cx.out);
+        }
+    }
+
+    fn drive_holder(&mut self, cx: &mut Context) {
+        let wants_checkpoint =
+            self.assignment.moving.is_some_and(|moving| moving.mode == Mode::Live || moving.quiesced);
+        // Until the epoch is acquired the old host can still write, and a load would miss that.
+        if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
+            self.command(Operation::Acquire, Awaited::Acquire, cx);
+        } else if !self.progress.loaded {
+            self.load(cx);
+        } else if let Some((seq, state)) =
+            self.memory.as_ref().filter(|_| wants_checkpoint && !self.progress.moving.checkpointed)
+        {
+            self.command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, Awaited::Checkpoint, cx);
+            self.begin(Step::Serialize, cx);
+        }
+        while self.awaited.is_none()
+            && self.serves()
+            && let Some(request) = self.queue.pop_front()
+        {
+            self.run(request, cx);
+        }
+    }
+
+    /// The fact that this node knows and the cluster group lacks.
+    fn fact(&self) -> Option<Fact> {
+        let (Assignment { role, epoch, reservation, .. }, done) = (&self.assignment, &self.progress.moving);
+        match (role, self.assignment.moving) {
+            (Role::Leaving, _) => self.memory.is_none().then_some(Fact::Cleaned(*reservation)),
+            (Role::Holder, Some(moving)) if done.quiesced && !moving.quiesced => Some(Fact::Quiesced(*epoch)),
+            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => Some(Fact::Serialized(*epoch)),
+            (Role::Target, Some(moving)) if done.caught_up && !moving.ready => Some(Fact::Ready(*epoch)),
+            (Role::Holder | Role::Target | Role::Standby, _) => None,
+        }
+    }
+
+    fn run(&mut self, request: Request, cx: &mut Context) {
+        let Some((last, state)) = &self.memory else { return };
+        let (answer, change) = state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
+        let (epoch, seq) = (self.assignment.epoch, last.next());
+        if request.read {
+            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale: !cx.leased }, cx);
+        }
+        if !cx.config.rules.on(Rule::AcceptFirst) {
+            reply(&request, Reply::Answered { answer: answer.clone(), seq, epoch, stale: false }, cx);
+        }
+        let (client, number, before) = (request.client, request.number, state.digest());
+        let record =
+            Record { seq, before, client, number, request: request.bytes.clone(), change: change.clone(), answer };
+        self.command(Operation::Append(record), Awaited::Record(request, change), cx);
+    }
+
+    fn command(&mut self, operation: Operation, awaited: Awaited, cx: &mut Context) {
+        let Assignment { agent, epoch, .. } = self.assignment;
+        cx.link.command(cx.now, Topic::History(agent), &Command { agent, epoch, operation }, cx.out);
+        self.awaited = Some(awaited);
+    }
+
+    fn load(&mut self, cx: &mut Context) {
+        let (agent, after) = (self.assignment.agent, self.memory.as_ref().map_or(Seq(0), |(seq, _)| *seq));
+        cx.link.read(cx.now, Topic::History(agent), &Load { agent, after }, cx.out);
+        self.awaited = Some(Awaited::Load);
+    }
+
+    fn begin(&self, step: Step, cx: &mut Context) {
+        cx.out.push(Effect::Note(Event::Began(self.assignment.agent, step)));
+    }
+}
+
+fn reply(request: &Request, reply: Reply, cx: &mut Context) {
+    cx.out.push(Effect::Reply(request.client, request.number, reply));
+}

@@ -1,0 +1,282 @@
+//! One node of a federation, without I/O.
+//!
+//! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. The program
+//! that runs it also runs the groups' protocols, on their voters. It calls [`Node::tick`] when the node's clock reaches
+//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], and carries out the [`Effect`]s.
+//!
+//! A node stores nothing but the count of its starts. Its lease comes from a linearizable read of its [`View`], and it
+//! guards only reads from memory: the data group fences writes.
+//!
+//! The program must authenticate its peers. The groups believe the node number in a command.
+
+mod copy;
+mod lead;
+mod link;
+mod message;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorumscope_core::types::{Incarnation, Mono, NodeId};
+
+pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
+
+use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
+use crate::cluster::{Command, Health, Refusal, View};
+use crate::detector::{Detector, Verdict};
+use crate::join::Application;
+use crate::rules::{Rule, Rules};
+use crate::topology::{Rumours, Timing, Topology};
+use crate::types::{AgentId, Life, decode};
+use copy::{AgentCopy, Context};
+use lead::Leadership;
+use link::{Link, Topic};
+
+/// The settings of a node.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Its number.
+    pub id: NodeId,
+    /// The voters of the cluster group.
+    pub cluster_voters: Vec<NodeId>,
+    /// The voters of the data group.
+    pub data_voters: Vec<NodeId>,
+    /// Its request to join. A founder needs none.
+    pub application: Option<Box<Application>>,
+    /// The cluster's time settings.
+    pub timing: Timing,
+    /// Which guards hold.
+    pub rules: Rules,
+    /// It runs the programs of agents.
+    pub runtime: Arc<dyn Runtime>,
+}
+
+/// How far a node has come with the cluster group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    Joining,
+    Starting,
+    Started,
+    Refused,
+}
+
+/// One process of a node.
+#[derive(Clone, Debug)]
+pub struct Node {
+    config: Config,
+    life: Life,
+    standing: Standing,
+    lease_end: Mono,
+    /// Whether the lease held at the last tick or renewal. It counts only without the rule `clock-per-read`.
+    was_leased: bool,
+    next_renewal: Mono,
+    next_tick: Mono,
+    copies: BTreeMap<AgentId, AgentCopy>,
+    link: Link,
+    detector: Detector,
+    /// The nodes on which the detector had a verdict at the last tick.
+    judged: Vec<NodeId>,
+    rumours: Rumours,
+    /// Empty unless the topology is gossip.
+    gossip_peers: Vec<NodeId>,
+    leadership: Option<Leadership>,
+}
+
+impl Node {
+    /// Starts a process. `start` must be higher than at any earlier start of this node.
+    #[must_use]
+    pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
+        Self {
+            life: Life { start, deaths: 0 },
+            standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
+            lease_end: now,
+            was_leased: false,
+            next_renewal: now,
+            next_tick: now,
+            copies: BTreeMap::new(),
+            link: Link::new(start, [config.cluster_voters.clone(), config.data_voters.clone()]),
+            detector: Detector::new(config.id, config.timing.detection, config.timing.lease, config.rules, now),
+            judged: Vec::new(),
+            rumours: Rumours::default(),
+            gossip_peers: Vec::new(),
+            leadership: None,
+            config,
+        }
+    }
+
+    /// Its present life.
+    #[must_use]
+    pub fn life(&self) -> Life {
+        self.life
+    }
+
+    /// The agents of which it has a copy in memory.
+    pub fn copies(&self) -> impl Iterator<Item = AgentId> {
+        self.copies.iter().filter(|(_, copy)| copy.has_memory()).map(|(agent, _)| *agent)
+    }
+
+    /// Its failure detector.
+    #[must_use]
+    pub fn detector(&self) -> &Detector {
+        &self.detector
+    }
+
+    /// When it needs its next tick. Ticks are periodic, because a missing one shows the node its own pause.
+    #[must_use]
+    pub fn next_tick(&self) -> Mono {
+        self.next_tick
+    }
+
+    /// Does what is due.
+    pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        self.next_tick = now + self.config.timing.tick();
+        self.was_leased = now < self.lease_end;
+        self.link.tick(now, out);
+        self.detect(now, out);
+        self.renew(now, out);
+        let (copies, mut cx) = self.context(now, out);
+        copies.values_mut().for_each(|copy| copy.tick(&mut cx));
+    }
+
+    /// Handles a message. For a client's request `from` does not matter.
+    pub fn receive(&mut self, now: Mono, from: NodeId, message: Message, out: &mut Vec<Effect>) {
+        match message {
+            Message::Probe(probe) => {
+                let answer = self.detector.receive(now, from, probe, now < self.lease_end);
+                out.extend(answer.map(|(to, probe)| Effect::Send(to, Message::Probe(probe))));
+            }
+            Message::Rumours(verdicts) => {
+                let news = verdicts.into_iter().filter(|verdict| self.rumours.hear(*verdict));
+                out.extend(news.map(|verdict| Effect::Note(Event::Heard(verdict))));
+            }
+            Message::Hint => self.renew_now(now, out),
+            Message::Request(request) => {
+                let (copies, mut cx) = self.context(now, out);
+                let refuse = |reply| Effect::Reply(request.client, request.number, reply);
+                match copies.get_mut(&request.agent) {
+                    _ if request.bytes.len() > MAX_MESSAGE_BYTES => cx.out.push(refuse(Reply::TooLarge)),
+                    Some(copy) => copy.on_request(request, &mut cx),
+                    None => cx.out.push(refuse(Reply::Elsewhere(None))),
+                }
+            }
+            Message::Told { start, number, outcome } => match self.link.on_told(now, (start, number), outcome, out) {
+                Some((Topic::Standing, _, answer)) => self.on_standing(now, decode(&answer), out),
+                Some((Topic::View, sent, answer)) => {
+                    decode::<Option<View>>(&answer)
+                        .flatten()
+                        .into_iter()
+                        .for_each(|view| self.on_view(now, sent, view, out));
+                    self.renew(now, out);
+                }
+                Some((Topic::History(agent), _, answer)) => {
+                    let (copies, mut cx) = self.context(now, out);
+                    copies.entry(agent).and_modify(|copy| copy.on_answer(&answer, &mut cx));
+                }
+                Some((Topic::Report(_) | Topic::Health(_), ..)) | None => {}
+            },
+        }
+    }
+
+    fn detect(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        self.detector.tick(now, |to, probe| out.push(Effect::Send(to, Message::Probe(probe))));
+        let verdicts: Vec<Verdict> = self.detector.verdicts().collect();
+        for verdict in &verdicts {
+            if !self.judged.contains(&verdict.node) {
+                out.push(Effect::Note(Event::Judged(*verdict)));
+            }
+            // A verdict that the log has not taken up may have been lost on its way to the leader.
+            if !self.gossip_peers.is_empty() && !self.rumours.hear(*verdict) && now >= self.next_renewal {
+                self.rumours.repeat(verdict.node);
+            }
+        }
+        self.judged = verdicts.iter().map(|verdict| verdict.node).collect();
+        self.rumours
+            .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
+    }
+
+    fn renew_now(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        self.next_renewal = now;
+        self.renew(now, out);
+    }
+
+    /// Asks the next question on the way to a lease. One read at a time keeps the views in their order.
+    fn renew(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        let topic = if self.standing == Standing::Started { Topic::View } else { Topic::Standing };
+        if now < self.next_renewal || self.link.is_open(topic) {
+            return;
+        }
+        self.next_renewal = now + self.config.timing.renewal();
+        match (self.standing, &self.config.application) {
+            (Standing::Joining, Some(application)) => {
+                self.link.command(now, topic, &Command::Join(application.clone()), out)
+            }
+            (Standing::Joining | Standing::Starting, _) => {
+                self.link.command(now, topic, &Command::Up(self.config.id, self.life), out)
+            }
+            (Standing::Started, _) => self.link.read(now, topic, &self.config.id, out),
+            (Standing::Refused, _) => {}
+        }
+    }
+
+    fn on_standing(&mut self, now: Mono, answer: Option<Result<(), Refusal>>, out: &mut Vec<Effect>) {
+        self.standing = match (self.standing, answer) {
+            (Standing::Joining, Some(Ok(()))) => Standing::Starting,
+            (Standing::Starting, Some(Ok(()))) => Standing::Started,
+            (Standing::Joining | Standing::Starting, Some(Err(refusal))) => {
+                out.push(Effect::Note(Event::Refused(refusal)));
+                Standing::Refused
+            }
+            (Standing::Started | Standing::Refused, _) | (_, None) => return,
+        };
+        self.renew_now(now, out);
+    }
+
+    fn on_view(&mut self, now: Mono, sent: Mono, view: View, out: &mut Vec<Effect>) {
+        if view.life != self.life || view.health == Health::Down {
+            return self.become_new_life(now, out);
+        }
+        match view.health {
+            // The answer may be old. The leader can rely only on the read coming after its sending.
+            Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
+            Health::Up => self.lease_end = now + self.config.timing.lease,
+            Health::Suspect(suspicion, _) if !view.quarantined => {
+                self.link.command(now, Topic::Standing, &Command::Refute(self.config.id, suspicion), out);
+            }
+            Health::Suspect(..) | Health::Down => {}
+        }
+        self.was_leased = now < self.lease_end;
+        self.detector.watch(now, &view.watched, &view.peers);
+        self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
+
+        let (copies, mut cx) = self.context(now, out);
+        let mut former = core::mem::take(copies);
+        for assignment in view.assignments {
+            let agent = assignment.agent;
+            let mut copy = former.remove(&agent).unwrap_or_else(|| AgentCopy::new(assignment.clone()));
+            copy.assign(assignment, &mut cx);
+            copies.insert(agent, copy);
+        }
+        cx.link.cancel(
+            |topic| matches!(topic, Topic::History(agent) | Topic::Report(agent) if former.contains_key(&agent)),
+        );
+    }
+
+    /// The node was confirmed down. Its reservations are gone, so it starts empty.
+    fn become_new_life(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        out.push(Effect::Note(Event::FoundDead));
+        self.copies.clear();
+        self.link.cancel(|topic| !matches!(topic, Topic::Health(_)));
+        self.life.deaths = self.life.deaths.saturating_add(1);
+        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (Standing::Starting, now, false, now);
+    }
+
+    fn context<'a>(
+        &'a mut self,
+        now: Mono,
+        out: &'a mut Vec<Effect>,
+    ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
+        // A process that wakes from a pause may see a request before its next tick.
+        let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
+        (&mut self.copies, Context { config: &self.config, now, leased, link: &mut self.link, out })
+    }
+}

@@ -1,0 +1,123 @@
+//! Which guards of the federation can a simulation switch off?
+//!
+//! Each rule has a witness: a scripted run that fails without the rule and passes with it. The rules of the protocols
+//! are in the core, which keeps their numbers to itself; so this crate has a list of its own.
+
+use core::fmt;
+
+pub use quorumscope_core::rules::RuleKind;
+
+macro_rules! rules {
+    ($(#[doc = $doc:literal] $rule:ident = $name:literal, $kind:ident;)*) => {
+        /// A guard that a simulation can switch off.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Rule {
+            $(#[doc = $doc] $rule,)*
+        }
+
+        impl Rule {
+            /// All rules.
+            pub const ALL: &[Self] = &[$(Self::$rule),*];
+
+            /// Its name on the command line.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$rule => $name,)* }
+            }
+
+            /// The rule in one sentence.
+            #[must_use]
+            pub fn sentence(self) -> &'static str {
+                match self { $(Self::$rule => $doc.trim_start(),)* }
+            }
+
+            /// What breaks without it.
+            #[must_use]
+            pub fn kind(self) -> RuleKind {
+                match self { $(Self::$rule => RuleKind::$kind,)* }
+            }
+        }
+    };
+}
+
+rules! {
+    /// A silence that raised a doubt is learnt as the longest silence that raises none.
+    LearnCapped = "learn-capped", Liveness;
+    /// After its own pause a node counts silence anew.
+    OwnPause = "own-pause", Liveness;
+    /// Other nodes probe a silent node before the verdict.
+    IndirectProbes = "indirect-probes", Liveness;
+    /// A node that answers probes but has no lease becomes suspect.
+    NoLeaseIsSuspect = "no-lease-is-suspect", Liveness;
+    /// A lease runs from the sending of its request.
+    LeaseFromSend = "lease-from-send", Safety;
+    /// Each read from memory checks the lease against the clock.
+    ClockPerRead = "clock-per-read", Safety;
+    /// Each suspicion has a wait of its own, and a confirmation names its suspicion.
+    ConfirmByIndex = "confirm-by-index", Safety;
+    /// The leader waits for the end of a lease on its monotonic clock.
+    WaitByMono = "wait-by-mono", Safety;
+    /// A host acquires its epoch before it loads the agent.
+    AcquireFirst = "acquire-first", Safety;
+    /// The data group accepts records of the acquired epoch only.
+    FenceRecords = "fence-records", Safety;
+    /// A host answers a write only after the data group has accepted its record.
+    AcceptFirst = "accept-first", Safety;
+    /// A client's session outlives the host that served it.
+    ClientsSession = "clients-session", Safety;
+    /// A host applies a change only if the data group's answer names that record.
+    AnswerNamesRecord = "answer-names-record", Safety;
+    /// A refused record does not use up the number of the client's request.
+    RefusalFreesNumber = "refusal-frees-number", Liveness;
+    /// An aborted move gives the source a new epoch.
+    AbortNewEpoch = "abort-new-epoch", Safety;
+    /// The agents of a restarted node get new epochs.
+    RestartNewEpoch = "restart-new-epoch", Safety;
+    /// The scheduler spreads the copies of an agent over zones before it compares scores.
+    ZoneFirst = "zone-first", Safety;
+    /// A placement reserves its capacity before the next placement is chosen.
+    ReserveFirst = "reserve-first", Safety;
+    /// A reservation ends only after the node has deleted its copy.
+    FreeLast = "free-last", Safety;
+    /// A joining node proves that it holds the token's secret.
+    TokenProof = "token-proof", Safety;
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl core::str::FromStr for Rule {
+    type Err = NotARule;
+
+    fn from_str(text: &str) -> Result<Self, NotARule> {
+        Self::ALL.iter().copied().find(|rule| rule.name() == text).ok_or(NotARule)
+    }
+}
+
+/// A text that names no rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no rule has this name: `quorumscope federation rules` lists them")]
+pub struct NotARule;
+
+/// Which rules hold. By default all do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rules {
+    off: u32,
+}
+
+impl Rules {
+    /// The same with one rule switched off.
+    #[must_use]
+    pub fn without(self, rule: Rule) -> Self {
+        Self { off: self.off | 1 << rule as u32 }
+    }
+
+    /// Whether `rule` holds.
+    #[must_use]
+    pub fn on(self, rule: Rule) -> bool {
+        self.off & 1 << rule as u32 == 0
+    }
+}

@@ -1,0 +1,210 @@
+//! Who probes whom, and how does a verdict spread?
+//!
+//! Only hints travel beside the log. If a rumour could decide, both sides of a cut would start the same agent.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{Mono, NodeId, Span};
+use serde::{Deserialize, Serialize};
+
+use crate::detector::{Detection, Verdict};
+use crate::types::{Kind, MAX_NODES, Profile, digest};
+
+/// In the gossip topology a node watches this many others.
+const WATCHED: usize = 5;
+/// So many of them are in other zones, so that a zone's failure leaves watchers.
+const WATCHED_ELSEWHERE: usize = 2;
+/// A round of gossip goes to this many peers.
+const FANOUT: usize = 3;
+/// The time between two rounds.
+const ROUND: Span = Span::from_millis(200);
+/// The most verdicts in one message. They fit a datagram of 1,400 bytes.
+const MAX_RUMOURS: usize = 40;
+
+/// The bound on a clock's drift, in parts per million.
+pub const DRIFT_PPM: u64 = 20_000;
+
+/// The shape of the probes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Topology {
+    /// Each node watches all others.
+    Mesh,
+    /// The voters watch all nodes.
+    HubAndSpoke,
+    /// Each node watches five, and verdicts spread as rumours.
+    Gossip,
+}
+
+/// One node's place in a topology.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Links {
+    /// The nodes that it probes.
+    pub watched: Vec<NodeId>,
+    /// The nodes that it asks for indirect probes and tells its rumours.
+    pub peers: Vec<NodeId>,
+}
+
+impl Topology {
+    /// The topology for a cluster of this size.
+    #[must_use]
+    pub fn for_size(nodes: usize) -> Self {
+        match nodes {
+            0..10 => Self::Mesh,
+            10..50 => Self::HubAndSpoke,
+            50.. => Self::Gossip,
+        }
+    }
+
+    /// The links of `node` among the living `nodes`.
+    #[must_use]
+    pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, Profile)>) -> Links {
+        let Some((_, own)) = nodes.iter().copied().find(|(id, _)| *id == node) else { return Links::default() };
+        nodes.retain(|(id, _)| *id != node);
+        let ids = |nodes: &[(NodeId, Profile)]| nodes.iter().map(|(id, _)| *id).collect::<Vec<_>>();
+        match self {
+            Self::HubAndSpoke if own.kind != Kind::Voter => Links::default(),
+            Self::Mesh | Self::HubAndSpoke => Links { watched: ids(&nodes), peers: ids(&nodes) },
+            Self::Gossip => {
+                // The nodes form a ring in the order of their hashes. Peers at distances 1, 2, 4, … reach all of it.
+                let start = digest(&node).0;
+                nodes.sort_by_cached_key(|(id, _)| digest(id).0.wrapping_sub(start));
+                let elsewhere = nodes.iter().filter(|(_, profile)| profile.zone != own.zone).take(WATCHED_ELSEWHERE);
+                let mut watched: Vec<NodeId> = elsewhere.map(|(id, _)| *id).collect();
+                let nearest = nodes.iter().map(|(id, _)| *id).filter(|id| !watched.contains(id));
+                watched.extend(nearest.take(WATCHED - watched.len()).collect::<Vec<_>>());
+                let peers = (0..usize::BITS).map_while(|power| nodes.get((1 << power) - 1));
+                Links { watched, peers: peers.map(|(id, _)| *id).collect() }
+            }
+        }
+    }
+}
+
+/// The time settings of a cluster. They must be the same on all its nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// The failure detector's settings.
+    pub detection: Detection,
+    /// The length of a node's lease.
+    pub lease: Span,
+}
+
+impl Timing {
+    /// For up to 49 nodes.
+    pub const SMALL: Self = Self::of(250, 50, 2_000);
+    /// For more.
+    pub const LARGE: Self = Self::of(1_000, 100, 10_000);
+
+    const fn of(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
+        let (probe, least_deviation) = (Span::from_millis(probe_ms), Span::from_millis(deviation_ms));
+        let detection = Detection { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
+        Self { detection, lease: Span::from_millis(lease_ms) }
+    }
+
+    /// The time between two ticks of a node.
+    #[must_use]
+    pub fn tick(&self) -> Span {
+        Span(self.detection.probe.0 / 5)
+    }
+
+    /// The time between two renewals of a lease.
+    #[must_use]
+    pub fn renewal(&self) -> Span {
+        Span(self.lease.0 / 4)
+    }
+
+    /// How long a fast clock must wait until a lease on a slow clock has ended: L(1+ρ)/(1−ρ).
+    #[must_use]
+    pub fn wait(&self) -> Span {
+        Span(self.lease.0.saturating_mul(1_000_000 + DRIFT_PPM).div_ceil(1_000_000 - DRIFT_PPM))
+    }
+}
+
+/// The verdicts that a node has heard. It tells each of them to each of its peers once.
+#[derive(Clone, Debug, Default)]
+pub struct Rumours {
+    /// The latest verdict on each node, and how many peers have been told.
+    known: BTreeMap<NodeId, (Verdict, usize)>,
+    /// Rotates through the peers.
+    turn: usize,
+    next_round: Mono,
+}
+
+impl Rumours {
+    /// Takes a verdict in. Returns whether it is news.
+    pub fn hear(&mut self, verdict: Verdict) -> bool {
+        let known = self.known.get(&verdict.node);
+        let news = known.map_or(self.known.len() < MAX_NODES, |(known, _)| known.since < verdict.since);
+        if news {
+            self.known.insert(verdict.node, (verdict, 0));
+        }
+        news
+    }
+
+    /// Tells the verdict on this node to all peers once more.
+    pub fn repeat(&mut self, node: NodeId) {
+        self.known.entry(node).and_modify(|(_, told)| *told = 0);
+    }
+
+    /// The latest verdict on each node.
+    pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
+        self.known.values().map(|(verdict, _)| *verdict)
+    }
+
+    /// Sends a round if one is due.
+    pub fn tick(&mut self, now: Mono, peers: &[NodeId], mut send: impl FnMut(NodeId, Vec<Verdict>)) {
+        if now < self.next_round {
+            return;
+        }
+        self.next_round = now + ROUND;
+        for _ in 0..FANOUT {
+            let mut rumours = Vec::new();
+            for (verdict, told) in self.known.values_mut().filter(|(_, told)| *told < peers.len()).take(MAX_RUMOURS) {
+                rumours.push(*verdict);
+                *told += 1;
+            }
+            self.turn = (self.turn + 1) % peers.len().max(1);
+            if let Some(peer) = peers.get(self.turn).filter(|_| !rumours.is_empty()) {
+                send(*peer, rumours);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::LogIndex;
+
+    use super::*;
+    use crate::detector::{Cause, Phi};
+    use crate::types::{Resources, Zone, encode};
+
+    #[test]
+    fn in_gossip_each_node_watches_five_and_has_a_watcher_in_another_zone() {
+        let profile = |id: u32| Profile { zone: Zone(id % 3), kind: Kind::Observer, capacity: Resources::default() };
+        let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
+        let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
+        for (id, own) in &links {
+            assert_eq!((own.watched.len(), own.peers.len()), (5, 6));
+            assert!(links.iter().any(|(other, links)| other.0 % 3 != id.0 % 3 && links.watched.contains(id)), "{id}");
+        }
+    }
+
+    #[test]
+    fn each_peer_hears_each_rumour_once_in_messages_that_fit_a_datagram() {
+        let (mut rumours, peers) = (Rumours::default(), [1, 2, 3, 4, 5].map(NodeId));
+        let cause = Cause::Silent { phi: Phi::MAX, silence: Span(u64::MAX), helpers: 3 };
+        for node in (0..100).map(|below| NodeId(u32::MAX - below)) {
+            let verdict = Verdict { node, since: LogIndex::MAX, by: node, cause };
+            assert!(rumours.hear(verdict) && !rumours.hear(verdict));
+        }
+        let mut told = Vec::new();
+        for round in 0..20 {
+            rumours.tick(Mono(round * ROUND.0), &peers, |peer, verdicts| {
+                assert!(encode(&verdicts).len() < 1_400);
+                told.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
+            });
+        }
+        told.sort();
+        assert!(told.len() == 500 && told.is_sorted_by(|a, b| a < b));
+    }
+}

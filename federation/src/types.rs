@@ -1,0 +1,136 @@
+//! The identifiers and quantities that the core does not have.
+
+use core::fmt;
+use core::hash::{Hash, Hasher as _};
+
+use quorumscope_core::digest::Chain;
+use quorumscope_core::types::{Digest, Incarnation};
+use serde::{Deserialize, Serialize};
+
+/// The most nodes in a cluster. A placement and a lease each look at all of them.
+pub const MAX_NODES: usize = 4_096;
+
+macro_rules! number {
+    ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub struct $name(pub $inner);
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write!(f, concat!($prefix, "{}"), self.0)
+            }
+        }
+    };
+}
+
+number!(
+    /// An agent, numbered from 1 in the order of birth. A number is never used again.
+    AgentId(u64), "a"
+);
+number!(
+    /// One process's right to extend an agent's history. The first is 1.
+    Epoch(u64), "epoch "
+);
+number!(
+    /// The place of a record in an agent's history. The first is 1.
+    Seq(u64), "record "
+);
+number!(
+    /// Nodes that may fail together.
+    Zone(u32), "z"
+);
+
+impl Epoch {
+    /// The epoch after this one.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
+
+impl Seq {
+    /// The place after this one.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
+
+/// The time in which a host keeps its memory. A restart ends it, and so does a confirmed suspicion.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Life {
+    /// The start of the process, as the node's store counts it.
+    pub start: Incarnation,
+    /// How often this process was declared dead.
+    pub deaths: u32,
+}
+
+/// What a node is to the cluster group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Kind {
+    /// It votes.
+    Voter,
+    /// It has no vote.
+    Observer,
+    /// It has no vote and runs near the clients.
+    Edge,
+}
+
+/// What a node offers or an agent needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Resources {
+    /// Thousandths of a core.
+    pub cpu_milli: u32,
+    /// Mebibytes of memory.
+    pub memory_mib: u32,
+}
+
+impl Resources {
+    /// Whether there is at least `need` of each resource.
+    #[must_use]
+    pub fn covers(self, need: Self) -> bool {
+        self.cpu_milli >= need.cpu_milli && self.memory_mib >= need.memory_mib
+    }
+
+    /// What is left after `need` is taken.
+    #[must_use]
+    pub fn less(self, need: Self) -> Self {
+        Self {
+            cpu_milli: self.cpu_milli.saturating_sub(need.cpu_milli),
+            memory_mib: self.memory_mib.saturating_sub(need.memory_mib),
+        }
+    }
+}
+
+/// What the scheduler knows about a node's machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Profile {
+    /// Where it is.
+    pub zone: Zone,
+    /// What it is.
+    pub kind: Kind,
+    /// What it offers to agents.
+    pub capacity: Resources,
+}
+
+/// A digest that is the same natively and in wasm. It is not cryptographic.
+pub(crate) fn digest(value: &impl Hash) -> Digest {
+    let mut chain = Chain::new();
+    value.hash(&mut chain);
+    Digest(chain.finish())
+}
+
+/// The bytes of a command, an answer or a state.
+pub fn encode(value: &impl Serialize) -> bytes::Bytes {
+    postcard::to_allocvec(value).expect("the types of this crate know their lengths").into()
+}
+
+/// Reads what [`encode`] wrote. Returns `None` for other bytes.
+#[must_use]
+pub fn decode<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Option<T> {
+    match postcard::take_from_bytes(bytes) {
+        Ok((value, [])) => Some(value),
+        Ok(_) | Err(_) => None,
+    }
+}
