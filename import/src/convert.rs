@@ -2,7 +2,9 @@
 
 use std::str::FromStr;
 
-use crate::Reader;
+use crate::format::Format;
+use crate::reader::{Document, Reader};
+use crate::{behaviour, ccf_scenario, itf, jepsen, own_trace, porcupine, shiviz_writer, tlc};
 
 /// A format that can be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,11 +86,71 @@ fn names(targets: &[Target]) -> String {
 ///
 /// # Errors
 /// If the input cannot be read, or if the target cannot hold it.
-pub fn convert(input: Reader, target: Target) -> Result<Converted, ConvertError> {
-    let story = input.finish();
-    if target != Target::Story {
-        return Err(ConvertError::CannotHold { target, possible: vec![Target::Story] });
+pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertError> {
+    let document = input.only_document();
+    // The target that holds more of this format than a story does.
+    let direct = document.and_then(|document| match document.format {
+        Format::Jepsen => Some(Target::Porcupine),
+        Format::Porcupine => Some(Target::Jepsen),
+        Format::Tlc => Some(Target::Itf),
+        Format::CcfScenario => Some(Target::Scenario),
+        Format::OwnTrace => Some(Target::ShiViz),
+        Format::Story
+        | Format::EtcdTrace
+        | Format::CcfTrace
+        | Format::Otlp
+        | Format::ShiViz
+        | Format::Itf
+        | Format::OwnScenario => None,
+    });
+    if let Some(document) = document.filter(|_| direct == Some(target)) {
+        let mut converted = directly(document, target).map_err(ConvertError::Input)?;
+        converted.notes.extend_from_slice(input.problems());
+        return Ok(converted);
     }
-    let text = serde_json::to_string(&story).map_err(|error| ConvertError::Input(error.to_string()))?;
-    Ok(Converted { text, notes: story.problems })
+    let opens = document.is_none_or(|document| !matches!(document.format, Format::CcfScenario | Format::OwnTrace));
+    let story = input.finish();
+    if opens && story.lanes.is_empty() && story.values.is_empty() {
+        let problem = story.problems.into_iter().next();
+        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input holds nothing to convert.".into())));
+    }
+    let possible = [opens.then_some(Target::Story), (!story.arrows.is_empty()).then_some(Target::ShiViz), direct];
+    if !possible.contains(&Some(target)) {
+        return Err(ConvertError::CannotHold { target, possible: possible.into_iter().flatten().collect() });
+    }
+    let text = match target {
+        Target::ShiViz => shiviz_writer::write(&story),
+        _ => serde_json::to_string(&story).map_err(|error| error.to_string()),
+    };
+    Ok(Converted { text: text.map_err(ConvertError::Input)?, notes: story.problems })
+}
+
+/// Converts a document to the one target that belongs to its format.
+fn directly(document: &Document, target: Target) -> Result<Converted, String> {
+    let name = &document.name;
+    let (text, story, note) = match target {
+        Target::Scenario => return ccf_scenario::translate(document),
+        Target::Itf => {
+            let behaviour = tlc::read(&document.text);
+            let note = "TLC's JSON loses types, so sets become lists, and functions over names become records.";
+            (itf::write(&behaviour, name), behaviour::draw(document, &behaviour)?, note)
+        }
+        Target::Porcupine => {
+            let history = jepsen::operations(document);
+            let note = "Failed operations and the nemesis are left out, and the data holds no linearization.";
+            (porcupine::write(&history), history.draft.finish()?, note)
+        }
+        Target::Jepsen => {
+            let history = porcupine::operations(document);
+            let text = jepsen::write(&history);
+            let story = history.draft.finish()?;
+            let refusal = || format!("{name} has other operations than those of a register; convert it to story.");
+            (text.ok_or_else(refusal)?, story, "Annotations and Porcupine's linearizations are left out.")
+        }
+        Target::ShiViz | Target::Story => {
+            let story = own_trace::read(document)?;
+            (shiviz_writer::write(&story)?, story, "Only the messages between nodes are written.")
+        }
+    };
+    Ok(Converted { text, notes: story.problems.into_iter().chain([note.to_owned()]).collect() })
 }

@@ -6,12 +6,29 @@
 //!
 //! Each format has one file. `docs/formats.md` says what each one reads and checks.
 
+mod behaviour;
+mod ccf_scenario;
+mod ccf_trace;
 mod convert;
+mod draft;
+mod etcd_trace;
 mod format;
+mod history;
+mod itf;
+mod jepsen;
+mod linearizability;
 mod merge;
+mod otlp;
+mod own_trace;
+mod porcupine;
+mod raft_checks;
+mod raft_trace;
 mod reader;
 mod saved;
+mod shiviz;
+mod shiviz_writer;
 mod slices;
+mod tlc;
 mod what_if;
 
 pub use convert::{ConvertError, Converted, Target, convert};

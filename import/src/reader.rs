@@ -9,7 +9,7 @@ use flate2::write::MultiGzDecoder;
 use quorumscope_story::{At, Logs, Story};
 
 use crate::format::Format;
-use crate::{merge, saved};
+use crate::{behaviour, ccf_trace, etcd_trace, itf, jepsen, merge, otlp, porcupine, saved, shiviz, tlc};
 
 /// How much text of traces, histories and saved stories is held, over all files. A story takes a few times the memory
 /// of its text, and a page in a browser has about 2 GiB. Server logs are streamed and have no bound.
@@ -114,7 +114,7 @@ impl Reader {
         let mut stories: Vec<Story> = self.logs.map(Logs::finish).into_iter().collect();
         self.documents.sort_by_key(|document| document.format);
         for alike in self.documents.chunk_by(|one, other| one.format == other.format) {
-            for result in read(alike) {
+            for result in read(alike, self.history_start) {
                 match result {
                     Ok(story) => stories.push(story),
                     Err(problem) => self.problems.push(problem),
@@ -130,6 +130,11 @@ impl Reader {
     pub(crate) fn only_document(&mut self) -> Option<&Document> {
         self.end_file();
         self.documents.first().filter(|_| self.documents.len() == 1 && self.logs.is_none())
+    }
+
+    /// What is wrong with the files as bytes, whatever their format.
+    pub(crate) fn problems(&self) -> &[String] {
+        &self.problems
     }
 
     fn inflate(&mut self, step: &[u8]) {
@@ -221,6 +226,24 @@ impl Reader {
 }
 
 /// Reads documents of one format. An error is a sentence for people.
-fn read(documents: &[Document]) -> Vec<Result<Story, String>> {
-    documents.iter().map(saved::read).collect()
+fn read(documents: &[Document], history_start: Option<At>) -> Vec<Result<Story, String>> {
+    let each = |read: fn(&Document) -> Result<Story, String>| documents.iter().map(read).collect();
+    let elsewhere = |command: &str| {
+        let sentence = |it: &Document| Err(format!("{} is a {}; use `{command}`.", it.name, it.format.name()));
+        documents.iter().map(sentence).collect()
+    };
+    match documents[0].format {
+        Format::Story => each(saved::read),
+        Format::EtcdTrace => vec![etcd_trace::read(documents)],
+        Format::CcfTrace => vec![ccf_trace::read(documents)],
+        Format::Otlp => vec![otlp::read(documents)],
+        Format::ShiViz => vec![shiviz::read(documents)],
+        Format::Jepsen => jepsen::read(documents, history_start),
+        Format::Porcupine => each(porcupine::read),
+        Format::Itf => each(|document| behaviour::draw(document, &itf::read(&document.text))),
+        Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
+        Format::CcfScenario => elsewhere("quorumscope trace convert --to scenario` and then `quorumscope run"),
+        Format::OwnTrace => elsewhere("quorumscope trace show"),
+        Format::OwnScenario => elsewhere("quorumscope run"),
+    }
 }
