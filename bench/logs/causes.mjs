@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { isolated, UNSHARE } from "./network.mjs";
+import { checkMachine, fail, isolated } from "./network.mjs";
 
 /** Each fault, and the cause that a story must give for it. */
 const CAUSES = {
@@ -19,7 +19,6 @@ const CAUSES = {
   restarted: "shutdown",
   removed: "configuration_change",
 };
-const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2", nft: "nftables", strace: "strace" };
 /** A fault does not always end a leader's term. Such a run shows nothing, so it is made again. */
 const ATTEMPTS = 3;
 
@@ -33,11 +32,6 @@ const USAGE = `Usage: cargo xtask etcd-causes [OPTIONS]
   --keep FOLDER   Keep the runs there; runs that it has already are not made again
   --judge FOLDER  Make nothing, and judge all runs below this folder`;
 
-function fail(sentence) {
-  console.error(sentence);
-  process.exit(2);
-}
-
 function readOptions() {
   const text = fallback => ({ type: "string", ...(fallback && { default: fallback }) });
   const flag = { type: "boolean" };
@@ -50,20 +44,10 @@ function readOptions() {
   }
 }
 
-function checkMachine(etcd) {
-  const missing = Object.entries({ ...PACKAGES, [etcd]: "etcd-server" })
-    .filter(([program]) => spawnSync(program, ["--version"]).error)
-    .map(([program, name]) => `${program} is missing: install Debian's package ${name}.`);
-  if (missing.length) fail(missing.join("\n"));
-  if (spawnSync("unshare", [...UNSHARE, "true"]).status !== 0) {
-    fail("This system allows no user namespaces: allow them, or run as root.");
-  }
-}
-
 async function make(root, options) {
   const causes = options.causes.split(",");
   if (!causes.every(cause => cause in CAUSES) || !(options.runs >= 1 && options.jobs >= 1)) fail(USAGE);
-  checkMachine(options.etcd);
+  checkMachine({ [options.etcd]: "etcd-server" });
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   const runs = Array.from({ length: options.runs }, (_, index) =>
     causes.map(cause => ({ cause, number: `${index + 1}`, folder: join(root, `${cause}-${index + 1}`) })),
@@ -76,7 +60,7 @@ async function make(root, options) {
         console.error(`${cause}, run ${number}${attempt > 1 ? ", again" : ""}`);
         rmSync(folder, { recursive: true, force: true });
         mkdirSync(folder, { recursive: true });
-        await isolated(script, [folder, cause, number, options.etcd, ...(options.text ? [] : ["--logger=zap"])]);
+        await isolated(script, [folder, "3", cause, number, options.etcd, ...(options.text ? [] : ["--logger=zap"])]);
       }
     }
   };

@@ -1,6 +1,7 @@
-// node incident.mjs FOLDER CAUSE NUMBER ETCD [ETCD'S OPTIONS…] (causes.mjs calls this, in namespaces of its own)
-// Starts three members of etcd under a light load, injects one fault into the leader, heals it, and leaves the logs and
-// truth.json in FOLDER. The truth names the leader and the term, because a busy machine also elects by chance.
+// node incident.mjs FOLDER MEMBERS CAUSE[,CAUSE…] NUMBER ETCD [ETCD'S OPTIONS…] (start it with `isolated`)
+// Starts etcd under a light load, injects a fault into the leader, heals it, and leaves the logs and truth.json in
+// FOLDER. The truth names the leader and the term, because a busy machine also elects by chance. Several causes come
+// one after the other; the truth then tells the last, and lists the others as `earlier`.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -25,9 +26,9 @@ const ONE_WAY = [
   ["packets from the leader", { output: "" }],
 ];
 
-const [folder, cause, number, etcd, ...options] = process.argv.slice(2);
+const [folder, count, causes, number, etcd, ...options] = process.argv.slice(2);
 const pick = choices => choices[(number - 1) % choices.length];
-const members = machines(folder);
+const members = machines(folder, Number(count));
 
 function start(member) {
   const [peer, client] = [`http://${member.ip}:2380`, `http://${member.ip}:2379`];
@@ -102,6 +103,22 @@ const FAULTS = {
   },
 };
 
+async function incident(cause) {
+  await sleep(SETTLE_MS);
+  const { leader, term } = await eventually("the members agree", () => agreed(members));
+  const others = members.filter(member => member !== leader);
+  const at = new Date();
+  const { detail, heal, gone } = await FAULTS[cause](leader, others);
+  const next = await eventually("another member leads", () => agreed(others));
+  if (heal) await sleep(Math.max(0, at.getTime() + pick(HOLDS_MS) - Date.now()));
+  await heal?.();
+  const healed = new Date();
+  await eventually("the members agree again", () => agreed(gone ? others : members));
+  await sleep(3000);
+  const hit = { leader: leader.name, leader_id: leader.id, term };
+  return { cause, detail, at, healed, ...hit, next_leader: next.leader.name, next_term: next.term };
+}
+
 const began = Date.now();
 // The member that starts first tends to lead. It changes with the run.
 for (const index of members.keys()) start(members[(index + Number(number) - 1) % members.length]);
@@ -111,30 +128,9 @@ setInterval(() => {
   const put = { key: btoa(`/registry/leases/node-${writes % 7}`), value: btoa(`renewed ${writes}`) };
   call(members[writes++ % members.length], "/v3/kv/put", put).catch(() => {});
 }, WRITE_EVERY_MS);
-await sleep(SETTLE_MS);
-
-const { leader, term } = await eventually("the members agree", () => agreed(members));
-const others = members.filter(member => member !== leader);
-const at = new Date();
-const fault = await FAULTS[cause](leader, others);
-const next = await eventually("another member leads", () => agreed(others));
-if (fault.heal) await sleep(Math.max(0, at.getTime() + pick(HOLDS_MS) - Date.now()));
-await fault.heal?.();
-const healed = new Date();
-await eventually("the members agree again", () => agreed(fault.gone ? others : members));
-await sleep(3000);
-
-const truth = {
-  cause,
-  detail: fault.detail,
-  version: /[\d.]+/.exec(execFileSync(etcd, ["--version"], { encoding: "utf8" }))[0],
-  at,
-  healed,
-  leader: leader.name,
-  leader_id: leader.id,
-  term,
-  next_leader: next.leader.name,
-  next_term: next.term,
-};
+const truths = [];
+for (const cause of causes.split(",")) truths.push(await incident(cause));
+const version = /[\d.]+/.exec(execFileSync(etcd, ["--version"], { encoding: "utf8" }))[0];
+const truth = { ...truths.pop(), version, earlier: truths };
 writeFileSync(`${folder}/truth.json`, `${JSON.stringify(truth, null, 2)}\n`);
 process.exit(0);

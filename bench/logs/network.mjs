@@ -1,6 +1,6 @@
-// Three machines on one switch, made of network namespaces. Use it only in a process that `isolated` started: there it
+// Machines on one switch, made of network namespaces. Use it only in a process that `isolated` started: there it
 // needs no root, touches no real interface, and every server ends with that process.
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { openSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -8,7 +8,28 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** How long any one step may take. Elections take seconds; the rest is for a busy machine. */
 const PATIENCE_MS = 40_000;
 
-export const UNSHARE = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
+// Debian keeps `ip` and `nft` outside an ordinary user's PATH.
+process.env.PATH += ":/usr/sbin:/sbin";
+
+const UNSHARE = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
+const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2", nft: "nftables", strace: "strace" };
+
+/** Ends the program with exit code 2. */
+export function fail(sentence) {
+  console.error(sentence);
+  process.exit(2);
+}
+
+/** Says what this machine lacks, and ends the program. `more` maps further programs to their packages. */
+export function checkMachine(more) {
+  const missing = Object.entries({ ...PACKAGES, ...more })
+    .filter(([program]) => spawnSync(program, ["--version"]).error)
+    .map(([program, name]) => `${program} is missing: install Debian's package ${name}.`);
+  if (missing.length) fail(missing.join("\n"));
+  if (spawnSync("unshare", [...UNSHARE, "true"]).status !== 0) {
+    fail("This system allows no user namespaces: allow them, or run as root.");
+  }
+}
 
 /** Runs a script in namespaces of its own, and tells whether it succeeded. */
 export async function isolated(script, words) {
@@ -50,7 +71,7 @@ class Machine {
     const chain = (hook, address, match) =>
       match === undefined
         ? ""
-        : `chain ${hook} { type filter hook ${hook} priority 0; ip ${address} 10.0.0.11-10.0.0.13 ${match} drop; }\n`;
+        : `chain ${hook} { type filter hook ${hook} priority 0; ip ${address} 10.0.0.11-10.0.0.19 ${match} drop; }\n`;
     const rules = `table ip cut {\n${chain("input", "saddr", input)}${chain("output", "daddr", output)}}`;
     execFileSync("nsenter", [this.enter, "nft", rules]);
   }
@@ -60,12 +81,12 @@ class Machine {
   }
 }
 
-/** Makes the machines. They write their logs into `folder`. */
-export function machines(folder) {
+/** Makes up to nine machines. They write their logs into `folder`. */
+export function machines(folder, count) {
   shell(`mount -t tmpfs tmpfs /run
     ip link set lo up
     ip link add switch type bridge
     ip address add 10.0.0.1/24 dev switch
     ip link set switch up`);
-  return [1, 2, 3].map(number => new Machine(number, folder));
+  return Array.from({ length: count }, (_, index) => new Machine(index + 1, folder));
 }

@@ -1,0 +1,92 @@
+// How fast does `quorumscope open` read logs, beside jq? (`cargo xtask bench-logs` calls this.)
+// Records six incidents on five members of real etcd, stretches them to the size asked for, and times both programs on
+// the same files. Speeds are by processor time, which other work on the machine changes little.
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
+import { checkMachine, fail, isolated } from "./network.mjs";
+import { stretch } from "./stretch.mjs";
+
+const LEAST_MB_PER_SECOND = 300;
+const MOST_MEMORY_MB = 200;
+const LEAST_TIMES_JQ = 10;
+const CAUSES = "killed,paused,slow-disk,transfer,cut-both-ways,restarted";
+/** Five busy members write about a megabyte in this time. */
+const MS_PER_MB = 200_000;
+/** What an operator would ask jq. Raw input lets it pass over the lines of gRPC, which are no JSON. */
+const FILTER = 'fromjson? | select(.caller | startswith("raft/"))';
+
+const USAGE = `Usage: cargo xtask bench-logs [OPTIONS]
+  --binary FILE   The quorumscope to measure; without it, the logs are only made
+  --megabytes N   The size of the logs together [1000]
+  --keep FOLDER   Keep the logs there; if it has some already, they are measured`;
+
+async function make(folder, megabytes) {
+  checkMachine({ etcd: "etcd-server" });
+  const run = mkdtempSync(join(tmpdir(), "bench-logs-run-"));
+  const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
+  console.error("Recording five members of etcd; this takes two minutes.");
+  if (!(await isolated(script, [run, "5", CAUSES, "1", "etcd", "--logger=zap"]))) fail(`See the logs in ${run}.`);
+  const faults = stretch(run, folder, { bytes: megabytes * 1e6, ms: megabytes * MS_PER_MB });
+  writeFileSync(join(folder, "faults.json"), `${JSON.stringify(faults, null, 2)}\n`);
+  rmSync(run, { recursive: true });
+}
+
+/** Runs a program under GNU time, which writes its line last. */
+function measure(words) {
+  const ran = spawnSync("time", ["--format=%U %S %M", ...words], { maxBuffer: Infinity, encoding: "utf8" });
+  if (ran.status !== 0) fail(`${words[0]} failed: ${ran.stderr}`);
+  const [user, system, kib] = ran.stderr.trim().split("\n").at(-1).split(" ").map(Number);
+  return { seconds: user + system, memory: (kib * 1024) / 1e6, output: ran.stdout };
+}
+
+/** Prints the table. Returns what misses its goal. */
+function compare(binary, folder) {
+  const logs = readdirSync(folder).flatMap(name => (name.endsWith(".log") ? [join(folder, name)] : []));
+  const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
+  const [ours, jq] = [measure([binary, "open", "--json", ...logs]), measure(["jq", "-cR", FILTER, ...logs])];
+  console.log(`${megabytes.toFixed(0)} MB from ${logs.length} members\n`);
+  console.log("| program | processor time | MB/s | peak memory | output |\n| --- | --- | --- | --- | --- |");
+  for (const [name, { seconds, memory, output }] of Object.entries({ "quorumscope open --json": ours, jq })) {
+    const cells = [`${seconds.toFixed(2)} s`, (megabytes / seconds).toFixed(0), `${memory.toFixed(0)} MB`];
+    console.log(`| ${name} | ${cells.join(" | ")} | ${(output.length / 1e6).toFixed(2)} MB |`);
+  }
+  console.log(`\nopen is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
+  const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
+  const faults = JSON.parse(readFileSync(join(folder, "faults.json")));
+  return [
+    faults.some(fault => !ended.includes(fault.term)) && "open missed a change of leader",
+    megabytes / ours.seconds < LEAST_MB_PER_SECOND && `open must read ${LEAST_MB_PER_SECOND} MB/s`,
+    ours.memory > MOST_MEMORY_MB && `open may take ${MOST_MEMORY_MB} MB`,
+    jq.seconds / ours.seconds < LEAST_TIMES_JQ && `open must be ${LEAST_TIMES_JQ} times as fast as jq`,
+  ].filter(Boolean);
+}
+
+function readOptions() {
+  const [text, help] = [{ type: "string" }, { type: "boolean" }];
+  try {
+    return parseArgs({ options: { binary: text, megabytes: { ...text, default: "1000" }, keep: text, help } }).values;
+  } catch (error) {
+    fail(`${error.message}\n${USAGE}`);
+  }
+}
+
+const { binary, megabytes, keep, help } = readOptions();
+if (help) {
+  console.log(USAGE);
+  process.exit(0);
+}
+if (!(binary || keep) || !(megabytes >= 1)) fail(USAGE);
+for (const program of binary ? ["jq", "time"] : []) {
+  if (spawnSync(program, ["--version"]).error) fail(`${program} is missing: install Debian's package ${program}.`);
+}
+const folder = keep ?? mkdtempSync(join(tmpdir(), "bench-logs-"));
+if (!keep) process.on("exit", () => rmSync(folder, { recursive: true }));
+mkdirSync(folder, { recursive: true });
+if (!existsSync(join(folder, "faults.json"))) await make(folder, megabytes);
+const missed = binary ? compare(resolve(binary), folder) : [];
+for (const goal of missed) console.error(`Missed: ${goal}.`);
+process.exitCode = missed.length ? 1 : 0;
