@@ -92,6 +92,18 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Measure how fast `open` reads 1 GB of logs, beside jq; `-- --help` lists the options
+    BenchLogs {
+        /// Arguments of bench/logs/speed.mjs
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Inject faults into real etcd and judge the causes that `open` names; `-- --help` lists the options
+    EtcdCauses {
+        /// Arguments of bench/logs/causes.mjs
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Run native nodes under faults and check what clients saw: [--minutes 20] [--seed N] [--protocol P]
     Chaos {
         /// Arguments of the chaos program
@@ -161,6 +173,8 @@ fn start(task: Task) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Task::BenchNode { arguments } => native::bench(&arguments).map(|()| ExitCode::SUCCESS),
+        Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments).map(|()| ExitCode::SUCCESS),
+        Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
         Task::Run { serve } => page::serve(&serve),
         Task::Test { steps } => gate::run(&steps),

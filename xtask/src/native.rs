@@ -1,6 +1,7 @@
-//! The long runs on native nodes: `bench-node` and `chaos`.
+//! The long runs of the native program: `bench-node`, `chaos`, `bench-logs` and `etcd-causes`.
 //!
-//! Both tasks build the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/`.
+//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/` and
+//! `bench/logs/`.
 
 use crate::place;
 use anyhow::Result;
@@ -10,17 +11,24 @@ use std::process::Command;
 /// Runs the benchmark beside etcd.
 pub fn bench(arguments: &[OsString]) -> Result<()> {
     let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-tests", "--bin", "bench-node"]);
-    command.args(["--no-default-features", "--features", "bench"]).env("CARGO_TARGET_DIR", place::target());
+    command.args(["--no-default-features", "--features", "bench", "--"]).env("CARGO_TARGET_DIR", place::target());
     run(command, arguments)
 }
 
 /// Runs the fault schedule. Its load is light, so the clients are not optimised.
 pub fn chaos(arguments: &[OsString]) -> Result<()> {
-    run(place::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos"]), arguments)
+    run(place::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos", "--"]), arguments)
+}
+
+/// Runs a script of `bench/logs/`.
+pub fn on_logs(script: &str, arguments: &[OsString]) -> Result<()> {
+    let mut node = Command::new("node");
+    node.arg(place::root().join("bench/logs").join(script));
+    run(node, arguments)
 }
 
 fn run(mut program: Command, arguments: &[OsString]) -> Result<()> {
-    program.arg("--").args(arguments);
+    program.args(arguments);
     let given = |option| arguments.iter().any(|argument| argument.to_string_lossy().starts_with(option));
     if !given("--binary") && !given("--help") {
         place::run(&mut place::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
