@@ -4,6 +4,7 @@ mod logs;
 mod model;
 pub mod report;
 pub mod time;
+pub mod watch;
 
 pub use logs::{Logs, is_log};
 pub use model::{

@@ -1,0 +1,316 @@
+//! Joins the statuses of all members into a story of bounded size.
+//!
+//! A member that does not answer is *unknown*, never *down*: only the path from the watcher may be broken. The leader
+//! is the one that the members name in the highest term. Without terms it is the one that most of them name.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Status;
+use crate::{
+    At, Cause, Ending, Lane, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Story, Value, time,
+};
+
+/// How many values are kept. Three busy members, asked each second, give so many in an hour; the story has 2 MB then.
+const MAX_VALUES: usize = 25_000;
+
+/// How many leaders, spans and marks are kept, each. A calm cluster makes none.
+const MAX_EVENTS: usize = 2_000;
+
+/// How many members are kept. Real groups have fewer than ten at a time.
+const MAX_MEMBERS: usize = 100;
+
+/// What the members of one cluster have answered so far.
+#[derive(Debug, Default)]
+pub struct Recording {
+    format: String,
+    begin: At,
+    now: At,
+    cluster: Option<String>,
+    sources: Vec<Source>,
+    members: Vec<Member>,
+    /// Each with the answer that first showed it.
+    leaders: VecDeque<(Leadership, Line)>,
+    spans: VecDeque<Span>,
+    marks: VecDeque<Mark>,
+    values: VecDeque<Value>,
+    has_dropped: bool,
+    changes: Vec<String>,
+}
+
+/// An address that is asked.
+#[derive(Debug, Default)]
+struct Source {
+    url: String,
+    asked: u64,
+    /// Who answered last.
+    member: Option<usize>,
+    /// The result of the last question.
+    result: Option<Result<Status, String>>,
+}
+
+#[derive(Debug)]
+struct Member {
+    id: String,
+    name: Option<String>,
+    /// Its present state. `until` is the time of its last answer.
+    span: Span,
+    values: BTreeMap<&'static str, Option<u64>>,
+}
+
+impl Member {
+    fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or(&self.id)
+    }
+}
+
+impl Recording {
+    /// Begins a recording of these addresses. They appear in the story, so they must hold no credentials.
+    pub fn new(format: &str, urls: impl IntoIterator<Item = String>, begin: At) -> Self {
+        let sources = urls.into_iter().map(|url| Source { url, ..Source::default() }).collect();
+        Self { format: format.into(), begin, now: begin, sources, ..Self::default() }
+    }
+
+    /// Takes the status that an address gave, or the reason why it gave none. Returns a sentence for each change.
+    pub fn take(&mut self, source: usize, at: At, result: Result<Status, String>) -> Vec<String> {
+        if source >= self.sources.len() {
+            return Vec::new();
+        }
+        self.now = self.now.max(at);
+        self.sources[source].asked += 1;
+        let result = result.and_then(|status| self.of_this_cluster(status));
+        match &result {
+            Ok(status) => self.on_status(source, status),
+            Err(reason) => self.on_silence(source, reason),
+        }
+        self.sources[source].result = Some(result);
+        self.follow_leader();
+        self.has_dropped |= trim(&mut self.values, MAX_VALUES)
+            | trim(&mut self.leaders, MAX_EVENTS)
+            | trim(&mut self.spans, MAX_EVENTS)
+            | trim(&mut self.marks, MAX_EVENTS);
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Whether any address has given a status.
+    pub fn has_answer(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    /// Whether each address has been asked at least once.
+    pub fn has_asked_all(&self) -> bool {
+        self.sources.iter().all(|source| source.asked > 0)
+    }
+
+    /// The story so far.
+    pub fn story(&self) -> Story {
+        let present = self.members.iter().map(|member| Span { until: self.now, ..member.span.clone() });
+        let mut spans: Vec<Span> = self.spans.iter().cloned().chain(present).collect();
+        spans.sort_by_key(|span| span.from);
+        let leaders =
+            (0..).zip(&self.leaders).map(|(line, (it, _))| Leadership { lines: vec![LineId(line)], ..it.clone() });
+        let lanes = self.members.iter().enumerate().map(|(index, member)| Lane {
+            name: member.name().into(),
+            id: member.name.as_ref().map(|_| member.id.clone()),
+            address: self.sources.iter().find(|it| it.member == Some(index)).map(|it| it.url.clone()),
+            ..Lane::default()
+        });
+        let problems = self.sources.iter().filter(|source| source.member.is_none()).filter_map(|source| {
+            Some(format!("{} never gave a status: {}.", source.url, source.result.as_ref()?.as_ref().err()?))
+        });
+        let mut missing = vec!["The members were asked at intervals; a shorter state may be missing.".to_owned()];
+        if self.has_dropped {
+            missing.push(format!("Only the newest {MAX_VALUES} values and {MAX_EVENTS} events of a kind are kept."));
+        }
+        Story {
+            formats: vec![self.format.clone()],
+            begin: self.begin,
+            end: self.now,
+            files: self.sources.iter().map(|source| source.url.clone()).collect(),
+            lanes: lanes.collect(),
+            leaders: leaders.collect(),
+            spans,
+            marks: self.marks.iter().cloned().collect(),
+            values: self.values.iter().cloned().collect(),
+            missing,
+            problems: problems.collect(),
+            lines: self.leaders.iter().map(|(_, line)| line.clone()).collect(),
+            ..Story::default()
+        }
+    }
+
+    fn of_this_cluster(&mut self, status: Status) -> Result<Status, String> {
+        match (&self.cluster, &status.cluster) {
+            (Some(own), Some(other)) if own != other => {
+                return Err(format!("it is in cluster {other}, not in {own}; watch one cluster at a time"));
+            }
+            (None, Some(first)) => self.cluster = Some(first.clone()),
+            _ => {}
+        }
+        Ok(status)
+    }
+
+    fn on_status(&mut self, source: usize, status: &Status) {
+        for (id, name) in &status.names {
+            if let Some(member) = self.member(id) {
+                self.members[member].name = Some(name.clone());
+            }
+        }
+        let Some(member) = self.member(&status.id) else { return };
+        // A load balancer or a replaced member makes another one answer at the same address.
+        if let Some(former) = self.sources[source].member.replace(member).filter(|former| *former != member) {
+            self.lose(former);
+        }
+        if let Some(Err(_)) = self.sources[source].result {
+            self.mark(member, format!("{} answers", self.members[member].name()));
+        }
+        if self.enter(member, self.now, status.role, status.term) {
+            let role = match status.role {
+                SpanKind::Leader => "says that it leads",
+                SpanKind::Follower => "follows",
+                SpanKind::Candidate => "asks for votes",
+                SpanKind::PreCandidate => "asks for pre-votes",
+                _ => "knows no leader",
+            };
+            self.changes.push(format!("{} {role}{}", self.members[member].name(), in_term(status.term)));
+        }
+        self.members[member].span.until = self.now;
+        self.set(member, "term", status.term);
+        self.set(member, "commit", status.commit);
+        // A leader that is cut off keeps its role for a while, and its figures are old.
+        if status.term >= self.leaders.back().and_then(|(last, _)| last.term) {
+            self.on_progress(status);
+        }
+    }
+
+    fn on_progress(&mut self, status: &Status) {
+        for progress in &status.progress {
+            let Some(member) = self.member(&progress.id) else { continue };
+            self.set(member, "match", progress.matched);
+            if self.set(member, "lag", progress.lag) && progress.id != status.id {
+                let lag = progress.lag.map_or("an unknown lag".into(), |lag| format!("lag {lag}"));
+                let matched = progress.matched.map(|index| format!(", match index {index}")).unwrap_or_default();
+                self.changes.push(format!("{} has {lag}{matched}", self.members[member].name()));
+            }
+        }
+    }
+
+    fn on_silence(&mut self, source: usize, reason: &str) {
+        let Source { url, member, result, .. } = &self.sources[source];
+        match (result, *member) {
+            (Some(Err(_)), _) => {}
+            (_, None) => self.changes.push(format!("{url}: {reason}")),
+            (_, Some(member)) => {
+                self.lose(member);
+                self.mark(member, format!("{} gives no status: {reason}", self.members[member].name()));
+            }
+        }
+    }
+
+    /// The member is unknown from its last answer on.
+    fn lose(&mut self, member: usize) {
+        self.enter(member, self.members[member].span.until, SpanKind::Unknown, None);
+    }
+
+    /// Ends and begins leaderships by what the members say now.
+    fn follow_leader(&mut self) {
+        let answers =
+            || self.sources.iter().enumerate().filter_map(|(at, it)| Some((at, it.result.as_ref()?.as_ref().ok()?)));
+        let known = self.leaders.back().and_then(|(last, _)| last.term);
+        let claims = || answers().filter(|(_, status)| status.leader.is_some() && status.term >= known);
+        let supporters = |leader| claims().filter(|(_, status)| status.leader == leader).count();
+        let best = claims().max_by_key(|(_, it)| (it.term, supporters(it.leader.clone()), it.role == SpanKind::Leader));
+        let Some((source, status)) = best else {
+            // Silence, or a member in an older term, says nothing about the present leader.
+            if answers().any(|(_, status)| status.term >= known) && self.end_leadership() {
+                self.changes.push("LEADER none".into());
+            }
+            return;
+        };
+        if status.term.is_none() && 2 * supporters(status.leader.clone()) <= claims().count() {
+            return;
+        }
+        let line = Line { file: source as u32, number: self.sources[source].asked, text: status.quote.clone() };
+        let (term, id) = (status.term, status.leader.clone().unwrap_or_default());
+        let Some(member) = self.member(&id) else { return };
+        let leader = LaneId(member as u32);
+        match self.leaders.back_mut().map(|(last, _)| last).filter(|last| (last.leader, last.term) == (leader, term)) {
+            Some(last) if last.until.is_none() => return,
+            // The members that answer had lost sight of a leader that never stopped.
+            Some(last) if term.is_some() => (last.until, last.ending) = (None, None),
+            _ => {
+                self.end_leadership();
+                let new = Leadership { term, leader, from: self.now, until: None, lines: Vec::new(), ending: None };
+                self.leaders.push_back((new, line));
+            }
+        }
+        self.changes.push(format!("LEADER {}{}", self.members[member].name(), in_term(term)));
+    }
+
+    /// Returns whether there was one to end.
+    fn end_leadership(&mut self) -> bool {
+        let Some((last, _)) = self.leaders.back_mut().filter(|(last, _)| last.until.is_none()) else { return false };
+        let index = last.leader.0 as usize;
+        let (name, span) = (self.members[index].name(), &self.members[index].span);
+        let is_silent = |source: &Source| source.member == Some(index) && matches!(source.result, Some(Err(_)));
+        let explanation = match self.sources.iter().any(is_silent) {
+            true => {
+                format!("{name} gave no status after {}, and the others stopped following it.", time::of_day(span.from))
+            }
+            false => format!("The members stopped naming {name} as their leader."),
+        };
+        let next = "A status tells no cause. Open the members' logs of that minute.".to_owned();
+        last.ending = Some(Ending { cause: Cause::Unknown, sure: false, explanation, next, lines: Vec::new() });
+        last.until = Some(self.now);
+        true
+    }
+
+    /// Finds or adds a member; `None` beyond the bound.
+    fn member(&mut self, id: &str) -> Option<usize> {
+        let index = self.members.iter().position(|member| member.id == id).unwrap_or(self.members.len());
+        if index == self.members.len() && index < MAX_MEMBERS {
+            let (lane, kind) = (LaneId(index as u32), SpanKind::Unknown);
+            let span =
+                Span { lane, from: self.now, until: self.now, kind, term: None, text: String::new(), lines: vec![] };
+            self.members.push(Member { id: id.into(), name: None, span, values: BTreeMap::new() });
+        }
+        (index < MAX_MEMBERS).then_some(index)
+    }
+
+    /// Returns whether the state is new.
+    fn enter(&mut self, member: usize, from: At, kind: SpanKind, term: Option<u64>) -> bool {
+        let span = &mut self.members[member].span;
+        let is_new = (span.kind, span.term) != (kind, term);
+        if is_new {
+            if span.from < from {
+                self.spans.push_back(Span { until: from, ..span.clone() });
+            }
+            (span.from, span.kind, span.term) = (from, kind, term);
+        }
+        is_new
+    }
+
+    /// Returns whether the value is new.
+    fn set(&mut self, member: usize, name: &'static str, value: Option<u64>) -> bool {
+        let is_new = self.members[member].values.insert(name, value).flatten() != value;
+        if is_new {
+            let value = value.map_or("unknown".into(), |value| value.to_string());
+            self.values.push_back(Value { lane: Some(LaneId(member as u32)), at: self.now, name: name.into(), value });
+        }
+        is_new
+    }
+
+    fn mark(&mut self, member: usize, text: String) {
+        let (lane, kind) = (Some(LaneId(member as u32)), MarkKind::Contact);
+        self.marks.push_back(Mark { lane, at: self.now, kind, text: format!("{text}."), count: 1, lines: Vec::new() });
+        self.changes.push(text);
+    }
+}
+
+fn in_term(term: Option<u64>) -> String {
+    term.map(|term| format!(" in term {term}")).unwrap_or_default()
+}
+
+/// Drops the oldest items beyond `most`. Returns whether there were any.
+fn trim<T>(items: &mut VecDeque<T>, most: usize) -> bool {
+    items.drain(..items.len().saturating_sub(most)).count() > 0
+}

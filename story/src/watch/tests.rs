@@ -1,0 +1,159 @@
+//! Replays answers of real clusters of three: etcd 3.4.23, and nats-server 2.9.10 and 2.15.1.
+//!
+//! Each file has three rounds of three lines: a calm cluster, just after its leader was killed, and after the election
+//! and some writes. A line holds one server's answers without their statistics, or `null` if it gave none.
+
+use serde_json::Value as Json;
+
+use super::{AnswerError, Recording, Status, etcd, nats};
+use crate::{Cause, SpanKind, Story};
+
+const ETCD: &str = include_str!("answers/etcd-3.4.ndjson");
+const OLD_NATS: &str = include_str!("answers/nats-2.9.ndjson");
+const NEW_NATS: &str = include_str!("answers/nats-2.15.ndjson");
+
+fn bodies(line: &str) -> Option<Vec<Vec<u8>>> {
+    let answers: Option<Vec<Json>> = serde_json::from_str(line).unwrap();
+    Some(answers?.iter().map(|answer| answer.to_string().into_bytes()).collect())
+}
+
+fn stream(name: &str) -> nats::Stream {
+    nats::Stream { account: "$G".into(), name: name.into() }
+}
+
+fn statuses(file: &str) -> Vec<Result<Status, String>> {
+    let read = |line| match bodies(line).ok_or("connection refused")?.as_slice() {
+        [varz, jsz, raftz] => Ok(nats::status(Some(&stream("ORDERS")), varz, jsz, raftz).unwrap()),
+        both => Ok(etcd::status(&both[0], &both[1]).unwrap()),
+    };
+    file.lines().map(read).collect()
+}
+
+fn recording() -> Recording {
+    Recording::new("status", ["a", "b", "c"].map(String::from), 0)
+}
+
+/// Takes these lines of a file, one at each point from 1 on.
+fn replay(file: &str, lines: impl IntoIterator<Item = usize>) -> (Story, Vec<String>) {
+    let (statuses, mut recording) = (statuses(file), recording());
+    let changes =
+        (1..).zip(lines).flat_map(|(at, line)| recording.take(line % 3, at, statuses[line].clone())).collect();
+    (recording.story(), changes)
+}
+
+fn leaders(story: &Story) -> Vec<(&str, Option<u64>)> {
+    story.leaders.iter().map(|it| (story.lanes[it.leader.0 as usize].name.as_str(), it.term)).collect()
+}
+
+fn values<'a>(story: &'a Story, member: &str, name: &str) -> Vec<&'a str> {
+    let own = story.values.iter().filter(|it| it.lane.is_some_and(|lane| story.lanes[lane.0 as usize].name == member));
+    own.filter(|it| it.name == name).map(|it| it.value.as_str()).collect()
+}
+
+#[test]
+fn each_server_shows_its_change_of_leader_and_no_cause() {
+    let cases = [
+        (ETCD, [("m3", Some(2)), ("m2", Some(3))]),
+        (OLD_NATS, [("n1", None), ("n3", None)]),
+        (NEW_NATS, [("n1", Some(1)), ("n3", Some(2))]),
+    ];
+    for (file, expected) in cases {
+        let (story, changes) = replay(file, 0..9);
+        assert_eq!(leaders(&story), expected);
+        assert_eq!(story.leaders[0].ending.as_ref().map(|it| it.cause), Some(Cause::Unknown));
+        assert_eq!((story.leaders[0].until, story.leaders[1].until), (Some(story.leaders[1].from), None));
+        assert_eq!(changes.iter().filter(|change| change.starts_with("LEADER")).count(), 2, "{changes:?}");
+    }
+}
+
+#[test]
+fn a_silent_member_is_unknown_from_its_last_answer_on() {
+    let (story, _) = replay(ETCD, [0, 1, 2, 2, 5, 8]);
+    let m3 = story.spans.iter().filter(|span| span.lane == story.leaders[0].leader).skip(1);
+    let states: Vec<_> = m3.map(|span| (span.kind, span.from, span.until)).collect();
+    assert_eq!(states, [(SpanKind::Leader, 3, 4), (SpanKind::Unknown, 4, 6)]);
+    assert_eq!(story.marks.len(), 1);
+}
+
+#[test]
+fn a_leader_of_an_old_term_does_not_come_back() {
+    let (story, _) = replay(ETCD, [0, 1, 2, 6, 7, 2]);
+    assert_eq!(leaders(&story), [("m3", Some(2)), ("m2", Some(3))]);
+    assert_eq!(values(&story, "m1", "match"), ["8", "10"]);
+}
+
+#[test]
+fn without_terms_one_old_leader_does_not_outvote_the_others() {
+    let (story, _) = replay(OLD_NATS, [0, 1, 2, 7, 8, 0]);
+    assert_eq!(leaders(&story), [("n1", None), ("n3", None)]);
+}
+
+#[test]
+fn a_new_leader_does_not_know_the_lag_of_a_dead_member() {
+    for (file, dead) in [(ETCD, "m3"), (NEW_NATS, "n1")] {
+        assert_eq!(values(&replay(file, 0..9).0, dead, "lag"), ["0", "unknown"]);
+    }
+}
+
+/// The dead server had 6 of the 11 entries.
+#[test]
+fn old_nats_gives_its_whole_log_as_the_lag_of_a_dead_member() {
+    let progress = statuses(OLD_NATS).remove(8).unwrap().progress;
+    assert_eq!(
+        progress.iter().map(|it| (it.id.as_str(), it.lag)).collect::<Vec<_>>(),
+        [("n1", Some(11)), ("n2", Some(0))]
+    );
+}
+
+#[test]
+fn the_lag_that_a_nats_follower_reports_is_ignored() {
+    assert!(OLD_NATS.lines().nth(1).unwrap().contains("\"lag\":6"));
+    assert_eq!(values(&replay(OLD_NATS, 0..3).0, "n3", "lag"), ["0"]);
+}
+
+#[test]
+fn one_follower_is_enough_to_name_the_leaders() {
+    assert_eq!(leaders(&replay(ETCD, [0, 3, 6]).0), [("m3", Some(2)), ("m2", Some(3))]);
+}
+
+#[test]
+fn the_command_line_of_etcd_is_not_recorded() {
+    assert!(ETCD.contains("--logger"));
+    assert!(!serde_json::to_string(&replay(ETCD, 0..9).0).unwrap().contains("--logger"));
+}
+
+#[test]
+fn a_member_of_another_cluster_is_left_out() {
+    let (own, mut recording) = (statuses(ETCD).remove(0).unwrap(), recording());
+    let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..own.clone() };
+    recording.take(0, 1, Ok(own));
+    recording.take(1, 2, Ok(other));
+    let story = recording.story();
+    assert_eq!((story.lanes.len(), story.leaders.len()), (3, 1));
+    assert!(story.problems[0].contains("one cluster at a time"));
+}
+
+#[test]
+fn a_wrong_server_or_stream_is_an_error() {
+    let (nats, etcd) =
+        (bodies(NEW_NATS.lines().next().unwrap()).unwrap(), bodies(ETCD.lines().next().unwrap()).unwrap());
+    assert_eq!(etcd::status(&nats[0], b""), Err(AnswerError::NotEtcd));
+    assert_eq!(nats::status(None, &etcd[0], &etcd[0], b""), Err(AnswerError::NotNats));
+    let other = nats::status(Some(&stream("OTHER")), &nats[0], &nats[1], &nats[2]);
+    assert!(matches!(other, Err(AnswerError::NoStream { .. })));
+}
+
+#[test]
+fn a_long_recording_stops_growing() {
+    let (status, mut recording) = (statuses(ETCD).remove(2).unwrap(), recording());
+    let mut sizes = Vec::new();
+    for term in 1..=40_000 {
+        recording.take(0, term as i64, Ok(Status { term: Some(term), commit: Some(term), ..status.clone() }));
+        if term % 20_000 == 0 {
+            let story = recording.story();
+            sizes.push([story.values.len(), story.spans.len(), story.leaders.len(), story.lines.len()]);
+            assert_eq!(story.leaders.last().unwrap().term, Some(term));
+        }
+    }
+    assert_eq!(sizes[0], sizes[1]);
+}
