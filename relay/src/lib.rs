@@ -23,8 +23,10 @@ mod order;
 mod page;
 mod room;
 mod server;
+mod story;
 mod stream;
 mod tokens;
 
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
+pub use story::Published;
 pub use tokens::{RoomSettings, Tokens};

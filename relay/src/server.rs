@@ -23,6 +23,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::limits::{MAX_CONNECTIONS, STOP_WITHIN, WRITE_WITHIN};
 use crate::room::{Room, Rooms};
+use crate::story::{self, Published};
 use crate::tokens::RoomSettings;
 use crate::{connection, guard, page};
 
@@ -51,6 +52,7 @@ pub struct Relay {
     listener: TcpListener,
     address: SocketAddr,
     router: Router,
+    hosts: guard::AllowedHosts,
     rooms: Rooms,
     stop: watch::Sender<bool>,
 }
@@ -100,13 +102,17 @@ impl Relay {
         let server =
             ServerState { rooms: Arc::clone(&rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
-        let router = Router::new()
-            .route(LIVE_PATH, any(live))
-            .route(PEER_PATH, any(peer))
-            .with_state(server)
-            .merge(page::page(settings.page.as_deref()).layer(axum::middleware::map_response(crate::embedding::allow)))
-            .layer(axum::middleware::from_fn_with_state(hosts, guard::guard));
-        Ok(Self { listener, address, router, rooms, stop })
+        let router =
+            Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
+                page::page(settings.page.as_deref()).layer(axum::middleware::map_response(crate::embedding::allow)),
+            );
+        Ok(Self { listener, address, router, hosts, rooms, stop })
+    }
+
+    /// Also serves the newest value of `story` at `/story.json`.
+    #[must_use]
+    pub fn with_story(self, story: watch::Receiver<Published>) -> Self {
+        Self { router: self.router.merge(story::route(story)), ..self }
     }
 
     /// Lets a room show a cluster whose nodes talk to each other directly. The room has no host and takes no commands.
@@ -133,7 +139,8 @@ impl Relay {
             tell.send_replace(true);
         };
         let mut stopped = self.stop.subscribe();
-        let serving = axum::serve(self.listener, self.router).with_graceful_shutdown(stopping).into_future();
+        let guarded = self.router.layer(axum::middleware::from_fn_with_state(self.hosts, guard::guard));
+        let serving = axum::serve(self.listener, guarded).with_graceful_shutdown(stopping).into_future();
         tokio::select! {
             served = serving => served.map_err(RelayError::Serve),
             // A connection that never ends its request must not keep the process alive.

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::ClientConfig;
 use crate::tls::{self, TlsConnector};
-pub(crate) use connection::Connection;
+pub use connection::Connection;
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

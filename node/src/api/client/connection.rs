@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection, for the client and the OTLP exporter.
+//! One HTTP/1.1 connection, for the client, the OTLP exporter and `quorumscope watch`.
 
 use std::io;
 
@@ -16,7 +16,7 @@ use crate::tls::{ServerName, TlsConnector};
 
 /// A connection to one base URL. Dropping it closes it.
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     host: String,
     /// The base URL's own path, without a final slash.
@@ -25,7 +25,7 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// An `https` URL needs `tls`. An error means that no request was sent.
-    pub(crate) async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
+    pub async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidInput, problem);
         let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
         let (tls, port) = match url.scheme_str() {
@@ -49,12 +49,13 @@ impl Connection {
         Ok(Self { sender, host: authority.to_string(), prefix: url.path().trim_end_matches('/').to_owned() })
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    /// Whether the server has not closed it.
+    pub fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 
     /// Sends a request and reads an answer of at most `limit` bytes. After an error the request may have happened.
-    pub(crate) async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
+    pub async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
         let target = format!("{}{}", self.prefix, request.uri_ref().map(Uri::to_string).unwrap_or_default());
         let request = request.uri(target).header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;

@@ -1,0 +1,34 @@
+//! Serves one story beside the page, for `quorumscope open --page` and `watch --page`.
+
+use axum::Router;
+use axum::http::HeaderName;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::routing::get;
+use bytes::Bytes;
+use tokio::sync::watch;
+
+/// The page asks again for as long as this header is `1`.
+const LIVE: HeaderName = HeaderName::from_static("x-story-live");
+
+/// The story that the relay serves at `/story.json`.
+#[derive(Clone, Debug)]
+pub struct Published {
+    /// Its JSON.
+    pub json: Bytes,
+    /// Whether it still grows.
+    pub is_live: bool,
+}
+
+pub(crate) fn route(story: watch::Receiver<Published>) -> Router {
+    let answer = move || {
+        let Published { json, is_live } = story.borrow().clone();
+        let headers = [
+            (CONTENT_TYPE, "application/json"),
+            (CACHE_CONTROL, "no-store"),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (LIVE, if is_live { "1" } else { "0" }),
+        ];
+        std::future::ready((headers, json))
+    };
+    Router::new().route("/story.json", get(answer))
+}
