@@ -15,6 +15,7 @@ mod report;
 mod run;
 mod serve;
 mod show;
+mod story;
 mod sweep;
 mod trace;
 
@@ -33,6 +34,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const AFTER_HELP: &str = "Examples:
   quorumscope run tests/scenarios/leader-lost.toml
   quorumscope explore --protocol raft
+  quorumscope open m1.log m2.log m3.log
 
 Exit codes:
   0  success
@@ -57,6 +59,8 @@ enum Command {
     Run(run::Arguments),
     Explore(explore::Arguments),
     Exhaust(exhaust::Arguments),
+    Open(story::open::Arguments),
+    Watch(story::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
     #[command(flatten)]
@@ -75,6 +79,8 @@ fn main() -> ExitCode {
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),
         Command::Exhaust(arguments) => exhaust::run(arguments),
+        Command::Open(arguments) => story::open::run(arguments),
+        Command::Watch(arguments) => story::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
         Command::Native(command) => native::run(command),

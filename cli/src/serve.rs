@@ -29,7 +29,7 @@ const SNAPSHOTS: Snapshots = Snapshots {
 };
 
 /// Where the page is built to, seen from the folder of the project.
-const BUILT_PAGE: &str = "dist";
+pub const BUILT_PAGE: &str = "dist";
 
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
@@ -60,7 +60,8 @@ pub struct Serve {
     allow_host: Vec<String>,
 }
 
-fn listen(text: &str) -> Result<SocketAddr, &'static str> {
+/// Reads the value of `--listen`.
+pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "write an IP address and a port, as 127.0.0.1:8080")
 }
 
@@ -185,7 +186,7 @@ fn find_page(named: Option<&Path>) -> Result<PathBuf, ServeError> {
 }
 
 /// An address that this machine reaches itself by: "any" is none.
-fn reachable(listens: SocketAddr) -> SocketAddr {
+pub fn reachable(listens: SocketAddr) -> SocketAddr {
     let ip = match listens.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),

@@ -1,4 +1,4 @@
-//! `quorumscope trace`: looks into a trace file, or checks it.
+//! `quorumscope trace`: looks into a trace file, checks it, or converts another system's file.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,8 +16,9 @@ use crate::failure::Failure;
 use crate::report;
 use crate::run::{MAX_EVENTS, run_within};
 use crate::show::Show;
+use crate::story::convert;
 
-/// Print or check a recorded run
+/// Print or check a recorded run, or convert another system's
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -33,6 +34,7 @@ enum Command {
         /// The trace
         file: PathBuf,
     },
+    Convert(convert::Arguments),
 }
 
 /// Runs the command.
@@ -40,6 +42,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
         Command::Show(arguments) => show(arguments),
         Command::Verify { file } => verify(file),
+        Command::Convert(arguments) => convert::run(arguments),
     }
 }
 

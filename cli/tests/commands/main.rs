@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod figures;
 mod sought;
+mod stories;
 mod traces;
 
 fn quorumscope(arguments: &[&str]) -> Output {

@@ -1,0 +1,81 @@
+//! Feeds files, folders and standard input to the reader, in chunks.
+
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _, Read};
+use std::path::{Path, PathBuf};
+
+use quorumscope_import::Reader;
+use walkdir::{DirEntry, WalkDir};
+
+use crate::failure::Failure;
+
+/// A chunk is large enough to make system calls rare, and small enough for the processor's cache.
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// The name that stands for standard input.
+const STDIN: &str = "-";
+
+/// Reads all inputs. Also returns a sentence for each file that could not be read.
+pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
+    if paths.is_empty() && io::stdin().is_terminal() {
+        return Err(Failure::input("name the log of each member, or their folder, or pipe a log in"));
+    }
+    // A wrong name is reported before a gigabyte is read.
+    for path in paths.iter().filter(|path| *path != Path::new(STDIN)) {
+        fs::metadata(path).map_err(|error| Failure::reading(path, &error))?;
+    }
+    let mut input = Input { reader: Reader::default(), chunk: vec![0; CHUNK_BYTES], problems: Vec::new() };
+    let stdin = [PathBuf::from(STDIN)];
+    for path in if paths.is_empty() { &stdin } else { paths } {
+        if path == Path::new(STDIN) {
+            input.feed("standard input", Ok(io::stdin().lock()));
+        } else if path.is_dir() {
+            input.feed_folder(path);
+        } else {
+            input.feed(&path.display().to_string(), File::open(path));
+        }
+    }
+    Ok((input.reader, input.problems))
+}
+
+struct Input {
+    reader: Reader,
+    chunk: Vec<u8>,
+    problems: Vec<String>,
+}
+
+impl Input {
+    /// Follows links, as Kubernetes keeps its logs behind them. Skips hidden entries, and pipes, which may never end.
+    fn feed_folder(&mut self, folder: &Path) {
+        let is_shown = |entry: &DirEntry| entry.depth() == 0 || !entry.file_name().as_encoded_bytes().starts_with(b".");
+        let mut is_empty = true;
+        for entry in WalkDir::new(folder).follow_links(true).sort_by_file_name().into_iter().filter_entry(is_shown) {
+            match entry {
+                Ok(entry) if !entry.file_type().is_file() => continue,
+                Ok(entry) => self.feed(&entry.path().display().to_string(), File::open(entry.path())),
+                Err(error) => self.problems.push(format!("A part of {} is left out: {error}.", folder.display())),
+            }
+            is_empty = false;
+        }
+        if is_empty {
+            self.problems.push(format!("{} holds no file.", folder.display()));
+        }
+    }
+
+    fn feed(&mut self, name: &str, source: io::Result<impl Read>) {
+        let fed = source.and_then(|mut source| {
+            self.reader.begin_file(name);
+            loop {
+                match source.read(&mut self.chunk) {
+                    Ok(0) => return Ok(()),
+                    Ok(length) => self.reader.push(&self.chunk[..length]),
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        });
+        if let Err(error) = fed {
+            self.problems.push(format!("{name} cannot be read: {error}."));
+        }
+    }
+}

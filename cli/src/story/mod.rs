@@ -1,0 +1,27 @@
+//! The commands that read other systems: `open`, `watch` and `trace convert`.
+
+pub mod convert;
+mod input;
+mod moment;
+pub mod open;
+mod page;
+mod source;
+pub mod watch;
+
+use quorumscope_story::Story;
+
+use crate::failure::Failure;
+
+fn json(story: &Story) -> Result<String, Failure> {
+    let text = serde_json::to_string(story).map_err(|error| Failure::environment(error.to_string()))?;
+    Ok(text + "\n")
+}
+
+/// Runs a command's asynchronous part. It does not wait for name lookups that are still under way at the end.
+fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the event loop: {error}")))?;
+    let result = runtime.block_on(work);
+    runtime.shutdown_background();
+    result
+}

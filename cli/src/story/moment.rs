@@ -1,0 +1,68 @@
+//! Reads a moment of a story, written as the report writes it.
+
+use quorumscope_lab::scenario::read_span;
+use quorumscope_story::{At, Axis, Story, time};
+
+const DAY_US: At = 86_400_000_000;
+
+/// How many days are searched for a date. No log is thirty years long.
+const MAX_DAYS: usize = 11_000;
+
+/// The moment that `text` names, or a sentence that says which ones there are.
+pub fn read(story: &Story, text: &str) -> Result<At, String> {
+    let at = match story.axis {
+        _ if text == "end" => Some(story.end),
+        Axis::Wall => wall(story, text),
+        Axis::Elapsed => micros(text),
+        Axis::Step => text.trim_start_matches("step ").parse().ok(),
+    };
+    at.and_then(|at| within(story, at)).ok_or_else(|| {
+        let (begin, end) = (time::format(story.axis, story.begin), time::format(story.axis, story.end));
+        format!("\"{text}\" is no moment of this story; write one from \"{begin}\" to \"{end}\", or \"end\"")
+    })
+}
+
+/// The report rounds times down to milliseconds, so the first moment may be written too early.
+fn within(story: &Story, at: At) -> Option<At> {
+    let slack = if story.axis == Axis::Step { 0 } else { 999 };
+    (story.begin.saturating_sub(slack)..=story.end).contains(&at).then_some(at.max(story.begin))
+}
+
+/// `2026-12-18 23:28:44.203` in UTC. A time without a date is its first occurrence in the story.
+fn wall(story: &Story, text: &str) -> Option<At> {
+    let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
+    let mut parts = clock.splitn(3, ':');
+    let mut below = |limit: u8| parts.next()?.parse::<u8>().ok().filter(|part| *part < limit).map(At::from);
+    let minutes = below(24)? * 60 + below(60)?;
+    let seconds = micros(&format!("{}s", parts.next().unwrap_or("0"))).filter(|us| *us < 60_000_000)?;
+    let days = (story.begin.div_euclid(DAY_US)..=story.end.div_euclid(DAY_US)).take(MAX_DAYS);
+    days.filter_map(|day| within(story, day.checked_mul(DAY_US)?.checked_add(minutes * 60_000_000 + seconds)?))
+        .find(|at| date.is_empty() || time::format(Axis::Wall, *at).split(' ').next() == Some(date))
+}
+
+fn micros(text: &str) -> Option<At> {
+    read_span(text).ok()?.0.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_moment_is_read_as_the_report_writes_it() {
+        for (axis, at) in [(Axis::Wall, 1_797_636_573_308_000), (Axis::Elapsed, 12_345_000), (Axis::Step, 7)] {
+            let story = Story { axis, begin: at - 5, end: at + 5, ..Story::default() };
+            assert_eq!(read(&story, &time::format(axis, at)), Ok(at));
+            assert_eq!(read(&story, "end"), Ok(at + 5));
+            assert!(read(&story, &time::format(axis, at + 2_000)).is_err());
+        }
+    }
+
+    #[test]
+    fn a_time_without_a_date_is_its_first_occurrence() {
+        let story = Story { begin: DAY_US / 2, end: 3 * DAY_US, ..Story::default() };
+        assert_eq!(read(&story, "06:00"), Ok(DAY_US + DAY_US / 4));
+        assert_eq!(read(&story, "1970-01-03T06:00:00Z"), Ok(2 * DAY_US + DAY_US / 4));
+        assert!(read(&story, "06:61").is_err());
+    }
+}

@@ -1,0 +1,89 @@
+//! `quorumscope open`: tells the story of other systems' logs, traces and histories.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use quorumscope_import::what_if;
+use quorumscope_relay::Published;
+use quorumscope_story::Story;
+use quorumscope_story::report::{markdown, text};
+use tokio::sync::watch;
+
+use super::page::Page;
+use super::{block_on, input, json, moment};
+use crate::failure::Failure;
+use crate::native::told_to_stop;
+use crate::report;
+
+const EXAMPLES: &str = "Examples:
+  quorumscope open m1.log m2.log m3.log.gz
+  quorumscope open logs/ --page
+  journalctl -u etcd | quorumscope open
+  quorumscope open logs/ --what-if 12:03:07 > what-if.toml";
+
+/// Read the logs of a real cluster, a trace or a history: who led, when, and why it changed
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES, group = clap::ArgGroup::new("output").args(["report", "json", "what_if", "page"]))]
+pub struct Arguments {
+    /// Files or folders, plain or gzip; the content tells the format [default: -, standard input]
+    #[arg(value_name = "FILE")]
+    inputs: Vec<PathBuf>,
+    /// Print the report as Markdown
+    #[arg(long)]
+    report: bool,
+    /// Print the story as JSON, which `open` and the page read again
+    #[arg(long)]
+    json: bool,
+    /// Print a scenario that continues from this moment: a time as in the report (UTC), or `end`
+    #[arg(long, value_name = "TIME")]
+    what_if: Option<String>,
+    #[command(flatten)]
+    page: Page,
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let wants_page = arguments.page.is_wanted()?;
+    let (reader, problems) = input::read(&arguments.inputs)?;
+    let mut story = reader.finish();
+    story.problems.extend(problems);
+    if story.formats.is_empty() {
+        return Err(nothing_read(&story.problems));
+    }
+    if let Some(moment) = &arguments.what_if {
+        let at = moment::read(&story, moment).map_err(Failure::input)?;
+        report::print(&what_if(&story, at).map_err(|error| Failure::input(error.to_string()))?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if wants_page {
+        let (_sender, published) = watch::channel(Published { json: json(&story)?.into(), is_live: false });
+        block_on(async {
+            arguments.page.serve(published).await?;
+            told_to_stop().await;
+            Ok(())
+        })?;
+    } else if arguments.json {
+        report::print(&json(&story)?)?;
+    } else {
+        report::print(&if arguments.report { markdown(&story) } else { text(&story) })?;
+    }
+    Ok(verdict(&story))
+}
+
+/// One line, also for a folder of a thousand wrong files.
+fn nothing_read(problems: &[String]) -> Failure {
+    Failure::input(match problems {
+        [] => "the input is empty; name the log of each member".to_owned(),
+        [only] => only.clone(),
+        [first, others @ ..] => format!("{first} The other inputs ({}) cannot be read either.", others.len()),
+    })
+}
+
+fn verdict(story: &Story) -> ExitCode {
+    let any = |holds| story.checks.iter().any(|check| check.holds == holds);
+    match (any(Some(false)), any(None)) {
+        (true, _) => ExitCode::FAILURE,
+        (false, true) => ExitCode::from(4),
+        (false, false) => ExitCode::SUCCESS,
+    }
+}

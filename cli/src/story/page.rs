@@ -1,0 +1,49 @@
+//! Serves the built page and one story. The relay does it, so its checks of `Host` and `Origin` protect the story.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use quorumscope_relay::{Published, Relay, Settings};
+use tokio::sync::watch;
+
+use crate::failure::Failure;
+use crate::report;
+use crate::serve::{BUILT_PAGE, listen, reachable};
+
+const PAGE: &str = "story.html";
+
+/// The options that `open` and `watch` share.
+#[derive(Debug, clap::Args)]
+pub struct Page {
+    /// Show the story in a browser: serve the page until Ctrl-C
+    #[arg(long)]
+    page: bool,
+    /// Address of the page; port 0 picks a free port. Everybody who reaches it can read the story
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "page")]
+    listen: SocketAddr,
+    /// Folder of the built page, where `cargo xtask page` builds it
+    #[arg(long, value_name = "DIR", default_value = BUILT_PAGE, requires = "page")]
+    page_dir: PathBuf,
+}
+
+impl Page {
+    /// Whether the page is asked for. It is an error if it is, and has not been built.
+    pub fn is_wanted(&self) -> Result<bool, Failure> {
+        if self.page && !self.page_dir.join(PAGE).is_file() {
+            let folder = self.page_dir.display();
+            let fix = "build it with `cargo xtask page`, or name its folder with --page-dir DIR";
+            return Err(Failure::input(format!("there is no {PAGE} in {folder}: {fix}")));
+        }
+        Ok(self.page)
+    }
+
+    /// Prints the address, and serves in the background until the event loop ends.
+    pub async fn serve(&self, story: watch::Receiver<Published>) -> Result<(), Failure> {
+        let page = Some(self.page_dir.clone());
+        let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
+        let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_story(story);
+        report::print(&format!("page  http://{}/{PAGE}#story.json\nStop with Ctrl-C.\n", reachable(relay.address())))?;
+        tokio::spawn(relay.run(std::future::pending()));
+        Ok(())
+    }
+}

@@ -1,0 +1,177 @@
+//! Asks one running server for its status. No request changes anything.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Bytes;
+use hyper::{Method, Request, StatusCode, Uri};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorumscope_node::api::client::Connection;
+use quorumscope_story::watch::{Status, etcd, nats};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+use crate::failure::Failure;
+
+/// A server that takes longer to answer is unknown. This is twice etcd's default election timeout.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The longest answer. NATS lists all streams of an account, with under a kilobyte each.
+const MAX_ANSWER_BYTES: usize = 32 << 20;
+
+/// The files for https, under the names that etcdctl gives them.
+#[derive(Debug, clap::Args)]
+pub struct Tls {
+    /// Trust the authorities in this PEM file, and no others; https needs it
+    #[arg(long, value_name = "FILE")]
+    cacert: Option<PathBuf>,
+    /// Present this client certificate (PEM)
+    #[arg(long, value_name = "FILE", requires_all = ["key", "cacert"])]
+    cert: Option<PathBuf>,
+    /// The key of the client certificate (PEM)
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+}
+
+impl Tls {
+    /// `None` without an authority. Unlike our nodes it allows TLS 1.2, the newest that etcd 3.5.1 speaks.
+    pub fn connector(&self) -> Result<Option<TlsConnector>, Failure> {
+        let Some(cacert) = &self.cacert else { return Ok(None) };
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(pem::<CertificateDer<'_>>(cacert, "certificate")?);
+        let unfit = |error| Failure::input(format!("--cert and --key cannot be used together: {error}"));
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(unfit)?.with_root_certificates(roots);
+        let config = match self.cert.as_ref().zip(self.key.as_ref()) {
+            None => builder.with_no_client_auth(),
+            Some((cert, key)) => {
+                let key = pem::<PrivateKeyDer<'_>>(key, "private key")?.swap_remove(0);
+                builder.with_client_auth_cert(pem(cert, "certificate")?, key).map_err(unfit)?
+            }
+        };
+        Ok(Some(Arc::new(config).into()))
+    }
+}
+
+/// The file's objects of one kind; at least one.
+fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
+    let text = std::fs::read(path).map_err(|error| Failure::reading(path, &error))?;
+    // The parser's error may quote the file, and the file may be a key.
+    let found: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
+    if found.is_empty() {
+        return Err(Failure::input(format!("{} holds no PEM {kind}", path.display())));
+    }
+    Ok(found)
+}
+
+/// Completes an address, and drops its user, password and query. An error does not quote the address.
+pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
+    let (scheme, rest) = text.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, text));
+    let rest = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
+    let url = format!("{scheme}://{rest}").parse::<Uri>().ok();
+    match (scheme, url.as_ref().and_then(|url| Some((url.authority()?, url.path().trim_end_matches('/'))))) {
+        ("https", _) if !has_tls => Err(Failure::input("https needs --cacert with the authority's certificate")),
+        ("http" | "https", Some((host, path))) => Ok(format!("{scheme}://{host}{path}")),
+        _ => Err(Failure::input("write each URL as http://HOST:PORT or https://HOST:PORT")),
+    }
+}
+
+/// What is watched.
+#[derive(Clone, Debug)]
+pub enum Group {
+    /// A cluster of etcd.
+    Etcd,
+    /// A stream of NATS JetStream, or else its meta group.
+    Nats(Option<nats::Stream>),
+}
+
+/// One server.
+pub struct Source {
+    url: String,
+    tls: Option<TlsConnector>,
+    connection: Option<Connection>,
+    /// The answer that names the server. It is asked for again after each failure, because the server may be new.
+    identity: Option<Bytes>,
+}
+
+impl Source {
+    /// Connects only when it is asked.
+    pub fn new(url: String, tls: Option<TlsConnector>) -> Self {
+        Self { url, tls, connection: None, identity: None }
+    }
+
+    /// The server's status, or why there is none.
+    pub async fn ask(&mut self, group: &Group) -> Result<Status, String> {
+        let known = self.identity.take();
+        let (status, identity) = match group {
+            Group::Etcd => {
+                let variables = self.call(Method::GET, "/debug/vars").await?;
+                let members = match known {
+                    Some(members) => members,
+                    None => self.call(Method::POST, "/v3/cluster/member/list").await.unwrap_or_default(),
+                };
+                (etcd::status(&variables, &members), members)
+            }
+            Group::Nats(stream) => {
+                let varz = match known {
+                    Some(varz) => varz,
+                    None => self.call(Method::GET, "/varz").await?,
+                };
+                let account = stream.as_ref().map(|stream| utf8_percent_encode(&stream.account, NON_ALPHANUMERIC));
+                let query = account.map(|account| format!("?acc={account}&streams=true")).unwrap_or_default();
+                let jsz = self.call(Method::GET, &format!("/jsz{query}")).await?;
+                let raftz = self.call(Method::GET, &format!("/raftz{query}")).await?;
+                (nats::status(stream.as_ref(), &varz, &jsz, &raftz), varz)
+            }
+        };
+        self.identity = status.is_ok().then_some(identity);
+        status.map_err(|error| error.to_string())
+    }
+
+    /// The body of the answer. It is empty if the server does not know the path.
+    async fn call(&mut self, method: Method, path: &str) -> Result<Bytes, String> {
+        let exchange = async {
+            // A connection that fails or is late is dropped with this future.
+            let mut connection = match self.connection.take().filter(Connection::is_open) {
+                Some(connection) => connection,
+                None => Connection::open(&self.url, self.tls.as_ref()).await?,
+            };
+            let body = if method == Method::POST { "{}" } else { "" };
+            let request = Request::builder().method(method).uri(path);
+            let answer = connection.send(request, body.into(), MAX_ANSWER_BYTES).await?;
+            self.connection = Some(connection);
+            Ok::<_, std::io::Error>(answer)
+        };
+        let late = |_| format!("no answer within {} s", PATIENCE.as_secs());
+        let answer = timeout(PATIENCE, exchange).await.map_err(late)?.map_err(|error| innermost(&error))?;
+        match answer.status() {
+            StatusCode::OK => Ok(answer.into_body()),
+            StatusCode::NOT_FOUND => Ok(Bytes::new()),
+            other => Err(format!("it answers {path} with {other}")),
+        }
+    }
+}
+
+/// hyper's own text is only "connection error"; its source says what happened.
+fn innermost(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), innermost)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_keeps_no_credentials() {
+        for text in ["http://root:se/c@ret@etcd:2379/", "etcd:2379", "http://etcd:2379?token=secret"] {
+            assert_eq!(base_url(text, false).unwrap(), "http://etcd:2379");
+        }
+        assert_eq!(base_url("etcd:2379", true).unwrap(), "https://etcd:2379");
+        assert!(!base_url("nats://root:secret@n1", false).unwrap_err().to_string().contains("secret"));
+    }
+}

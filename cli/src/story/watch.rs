@@ -1,0 +1,201 @@
+//! `quorumscope watch`: asks the members of a running cluster who leads, and records their answers as a story.
+//!
+//! Each member has a task of its own, so one that is silent does not delay the others.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use quorumscope_node::config::parse_duration;
+use quorumscope_node::unix_now_us;
+use quorumscope_relay::Published;
+use quorumscope_story::watch::{Recording, Status, nats};
+use quorumscope_story::{At, Axis, time};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
+
+use super::page::Page;
+use super::source::{Group, Source, Tls, base_url};
+use super::{block_on, json};
+use crate::failure::Failure;
+use crate::native::told_to_stop;
+
+/// How often the file and the page get the story. The page asks as often.
+const PUBLISH_EVERY: Duration = Duration::from_secs(1);
+
+/// Each question makes etcd collect memory statistics, which briefly stops it.
+const LEAST_INTERVAL: Duration = Duration::from_millis(50);
+
+const EXAMPLES: &str = "Examples:
+  quorumscope watch etcd http://m1:2379 http://m2:2379 http://m3:2379 --page
+  quorumscope watch etcd https://m1:2379 --cacert ca.crt --cert client.crt --key client.key
+  quorumscope watch nats http://n1:8222,http://n2:8222,http://n3:8222 --stream ORDERS --out story.json";
+
+/// Follow a running cluster of etcd or NATS JetStream: leader, term and lag. It only reads
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    #[command(subcommand)]
+    server: Server,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Server {
+    /// Watch etcd through its members' client URLs
+    Etcd(Options),
+    /// Watch NATS JetStream through its servers' monitoring URLs
+    Nats {
+        /// The stream whose Raft group to watch [default: the meta group]
+        #[arg(long)]
+        stream: Option<String>,
+        /// The stream's account
+        #[arg(long, default_value = "$G", requires = "stream")]
+        account: String,
+        #[command(flatten)]
+        options: Options,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Options {
+    /// One address for each member, apart by spaces or commas
+    #[arg(value_name = "URL", required = true, value_delimiter = ',')]
+    urls: Vec<String>,
+    /// Keep the story in this file, which `open` and the page read
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Stop after this time [default: at Ctrl-C]
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
+    lasting: Option<Duration>,
+    /// How often each member is asked
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
+    every: Duration,
+    #[command(flatten)]
+    tls: Tls,
+    #[command(flatten)]
+    page: Page,
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let every = Some(parse_duration(text)?).filter(|every| *every >= LEAST_INTERVAL);
+    every.ok_or_else(|| format!("write at least {}ms", LEAST_INTERVAL.as_millis()))
+}
+
+/// A member's place among the URLs, and what it said.
+type Answer = (usize, Result<Status, String>);
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let (format, group, options) = match &arguments.server {
+        Server::Etcd(options) => ("etcd status", Group::Etcd, options),
+        Server::Nats { stream, account, options } => {
+            let stream = stream.clone().map(|name| nats::Stream { account: account.clone(), name });
+            ("NATS JetStream status", Group::Nats(stream), options)
+        }
+    };
+    let wants_page = options.page.is_wanted()?;
+    let tls = options.tls.connector()?;
+    let urls = options.urls.iter().map(|url| base_url(url, tls.is_some())).collect::<Result<Vec<_>, _>>()?;
+    block_on(async {
+        let (sender, mut answers) = mpsc::channel(urls.len());
+        for (index, url) in urls.iter().enumerate() {
+            let source = Source::new(url.clone(), tls.clone());
+            tokio::spawn(poll(index, source, group.clone(), options.every, sender.clone()));
+        }
+        let mut recording = Recording::new(format, urls, now());
+        let first_lines = first_answer(&mut recording, &mut answers).await?;
+        let (page, published) = watch::channel(Published { json: json(&recording.story())?.into(), is_live: true });
+        if wants_page {
+            options.page.serve(published).await?;
+        }
+        print(&first_lines);
+        let publish = |recording: &Recording| {
+            let json = json(&recording.story())?;
+            options.out.iter().try_for_each(|path| save(path, &json))?;
+            page.send_modify(|published| published.json = json.into());
+            Ok(())
+        };
+        follow(options, recording, answers, publish).await
+    })
+}
+
+async fn poll(index: usize, mut source: Source, group: Group, every: Duration, answers: mpsc::Sender<Answer>) {
+    let mut ticks = ticks(every);
+    loop {
+        ticks.tick().await;
+        if answers.send((index, source.ask(&group).await)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Waits until a member answers, and returns the lines to print. If none does, an address or a certificate is wrong.
+async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<Answer>) -> Result<String, Failure> {
+    let mut lines = String::new();
+    while !recording.has_answer() {
+        let answer = if recording.has_asked_all() { None } else { answers.recv().await };
+        let Some(answer) = answer else {
+            let problems = recording.story().problems.join(" ");
+            return Err(Failure::environment(format!("{problems} Check each URL, and for https the certificates.")));
+        };
+        lines += &take(recording, answer);
+    }
+    Ok(lines)
+}
+
+/// Records until the time is over, a signal comes, or the output is closed.
+async fn follow(
+    options: &Options,
+    mut recording: Recording,
+    mut answers: mpsc::Receiver<Answer>,
+    publish: impl Fn(&Recording) -> Result<(), Failure>,
+) -> Result<ExitCode, Failure> {
+    let (stop, over) = (told_to_stop(), sleep(options.lasting.unwrap_or(Duration::MAX)));
+    tokio::pin!(stop, over);
+    let mut publishing = ticks(PUBLISH_EVERY);
+    loop {
+        tokio::select! {
+            Some(answer) = answers.recv() => if !print(&take(&mut recording, answer)) { break },
+            _ = publishing.tick() => publish(&recording)?,
+            () = &mut stop => break,
+            () = &mut over => break,
+        }
+    }
+    publish(&recording).map(|()| ExitCode::SUCCESS)
+}
+
+/// Records an answer, and returns a line for each change. A server's words may not steer the terminal.
+fn take(recording: &mut Recording, (source, result): Answer) -> String {
+    let at = now();
+    let line =
+        |change: String| format!("{}  {}\n", time::format(Axis::Wall, at), change.replace(char::is_control, " "));
+    recording.take(source, at, result).into_iter().map(line).collect()
+}
+
+/// Returns whether the output is still open.
+fn print(lines: &str) -> bool {
+    io::stdout().write_all(lines.as_bytes()).is_ok()
+}
+
+/// Replaces the file in one step, so a reader never sees half a story.
+fn save(path: &Path, json: &str) -> Result<(), Failure> {
+    // Renaming would replace a device such as /dev/null with a file.
+    if path.exists() && !path.is_file() {
+        return Err(Failure::input(format!("{} is no ordinary file: give --out another name", path.display())));
+    }
+    let partial = path.with_added_extension("partial");
+    let saved = fs::write(&partial, json).and_then(|()| fs::rename(&partial, path));
+    saved.map_err(|error| Failure::writing(path, &error))
+}
+
+fn ticks(every: Duration) -> Interval {
+    let mut ticks = interval(every);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+fn now() -> At {
+    unix_now_us().try_into().unwrap_or(At::MAX)
+}
