@@ -5,6 +5,7 @@
 //! `docs/logs.md` describes the rules for their users.
 
 use super::event::{Event, Failure, What, Who};
+use super::leaders::Led;
 use super::scene::{BEFORE, MAX_READ, SLACK, Scene};
 use super::stamp::SECOND;
 use crate::time::{count, duration, of_day};
@@ -41,13 +42,24 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         .or_else(|| transfer(scene))
         .or_else(|| slow_disk(scene))
         .or_else(|| process_ended(scene))
-        .or_else(|| paused(scene, lease))
+        .or_else(|| stalled(scene))
+        .or_else(|| disrupted(scene))
+        .or_else(|| silent(scene, lease))
         .or_else(|| quorum_lost(scene))
         .or_else(|| unheard(scene))
         .or_else(|| cut_off(scene))
-        .or_else(|| disrupted(scene))
         .or_else(|| clock(scene));
+    let stated = |cause| matches!(cause, Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange);
     let mut found = found.unwrap_or_else(|| unknown(scene));
+    if Some(scene.onset - BEFORE) <= scene.cluster.thinned && !stated(found.cause) {
+        found = finding(
+            Cause::Unknown,
+            false,
+            "The lines that would tell were too many to keep; open a shorter period.".into(),
+            [],
+        );
+    }
+    found.sure &= !scene.cluster.rough_clocks || stated(found.cause);
     found.story = format!("{} {}", found.story, scene.election());
     found.lines.extend(scene.missed.into_iter().chain(scene.next.map(|next| next.line)));
     found
@@ -94,10 +106,12 @@ pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
     }
 }
 
-/// The leader was told to stop, or was removed. Each can lead to the other, so the earlier counts.
+/// The leader was told to stop, or was removed. Consul and Nomad remove themselves when they leave.
 fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, leader) = (scene.name, scene.leader);
     let stop = scene.own_before().filter(|e| e.what == What::Stopping && e.at > scene.lost - STOPPING).last();
+    // The others cannot find a process gone before it is told to stop, whatever its clock says.
+    let stop = stop.or(scene.closed().and(scene.led.own_end).filter(|end| end.what == What::Stopping));
     let removal = scene.events().take_while(|event| event.at <= scene.lost + SLACK).find(|event| match event.what {
         What::Removed => event.peer == Some(leader),
         What::RemovedSelf => event.me == leader,
@@ -106,7 +120,7 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         What::Voters => event.me == leader && !event.voters.contains(&leader),
         _ => false,
     });
-    if let Some(stop) = stop.filter(|stop| removal.is_none_or(|removal| stop.at <= removal.at)) {
+    if let Some(stop) = stop.filter(|_| removal.is_none()) {
         let handed = scene.own_before().find(|event| event.what == What::HandsOver);
         let how = if handed.is_some() { " and handed its leadership over" } else { "" };
         let back = scene.own_after().find(|event| event.what == What::Started);
@@ -114,16 +128,16 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         let story = format!("{name} was told to stop at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
         return Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]));
     }
-    let story = format!("A configuration change removed {name} from the voters at {}.", of_day(removal?.at));
-    Some(finding(Cause::ConfigurationChange, true, story, [removal]))
+    let story = match (stop, of_day(removal?.at)) {
+        (Some(stop), at) => format!("{name} was told to stop at {}, and left the voters at {at}.", of_day(stop.at)),
+        (None, at) => format!("A configuration change removed {name} from the voters at {at}."),
+    };
+    Some(finding(Cause::ConfigurationChange, true, story, [stop, removal]))
 }
 
 fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let near = |event: &Event| (event.at - scene.lost).abs() <= 2 * SECOND;
-    let is_of_term = |event: &Event| event.was.zip(scene.led.term).map_or(near(event), |(was, term)| was == term);
-    // The term finds the line even if the winner's clock is wrong.
-    let winner = scene.next.into_iter().flat_map(|next| scene.cluster.before(next.leader, next.from).take(MAX_READ));
-    let taken = winner.chain(scene.events()).find(|event| event.what == What::TakesOver && is_of_term(event));
+    let taken = scene.taken;
     let handed = scene.own_before().find(|event| event.what == What::HandsOver && near(event));
     let (at, to) = taken.map(|event| (event.at, event.me)).or_else(|| {
         let to = handed?.peer?;
@@ -170,8 +184,8 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     if first.is_some_and(|event| event.what != What::Started) {
         return None;
     }
-    let by = scene.next.map_or(scene.lost, |next| next.from.clamp(scene.lost, scene.lost + BEFORE)) + SECOND;
-    let alive = scene.own_before().find(|event| event.what != What::Started).map_or(At::MIN, |event| event.at);
+    let by = scene.elected();
+    let alive = scene.own_before().find(|event| event.what != What::Started).map_or(scene.led.from, |event| event.at);
     let closed = scene.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
     let back = first.map(|back| format!(" It started again at {}.", of_day(back.at))).unwrap_or_default();
     let ran_on = first.is_none() && scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last > by);
@@ -199,57 +213,58 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [closed, first]) })
 }
 
+/// The leader says how long it stalled. A heartbeat also waits for a disk or for a lock, but then other lines go on.
+fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (name, woke) = (scene.name, scene.own_after().next()?);
+    let stall =
+        scene.own_after().find(|e| matches!(e.what, What::LateHeartbeat | What::SlowSync) && scene.covers(e))?;
+    let (began, took) = (stall.at - stall.took, duration(stall.took));
+    let silent = woke.latest() >= stall.at - 3 * SLACK && stall.at > scene.onset + SLACK;
+    let synced = scene.own_after().any(|event| event.what == What::SlowSync && scene.covers(event));
+    let detail = match (silent, synced) {
+        (true, false) => ", and did not react to the election",
+        (_, true) => ". A sync took as long, so a slow disk fits too",
+        (false, false) => ". It logged no slow sync, but a slow disk fits too",
+    };
+    let story = format!("{name} sent no heartbeat for {took}, from {}{detail}.", of_day(began));
+    let fault = Some((began, stall.at, format!("stalled for {took}")));
+    Some(Finding { fault, ..finding(Cause::Paused, silent && !synced, story, [Some(stall), scene.led.own_end]) })
+}
+
 /// A leader that runs notices soon that it is cut off. One that notices nothing did not run.
-fn paused<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
-    let (name, limit) = (scene.name, scene.cluster.reader.steps_down_within_us);
-    let woke = scene.own_after().next().filter(|woke| woke.what != What::Started && scene.has_log())?;
-    let on_waking = || scene.own_after().take_while(|event| event.at <= woke.latest() + SECOND);
-    let stall = scene.own_after().find(|e| matches!(e.what, What::LateHeartbeat | What::SlowSync) && scene.covers(e));
-    let silence = on_waking().filter(|event| event.what == What::Silent).min_by_key(|event| event.took);
-    let overslept =
-        silence.zip(lease).filter(|_| scene.stepped_down().is_some()).map(|(e, lease)| e.took > lease * 3 / 2);
+fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
+    let (name, reader) = (scene.name, scene.cluster.reader);
+    let end = scene.led.own_end.filter(|end| !matches!(end.what, What::Started | What::Stopping))?;
+    let woke = scene.own_after().next()?;
+    // A quiet log may begin with the waking. These two lines show that its writer still led.
+    let quiet = end.at <= woke.latest() + SECOND
+        && (scene.has_log() || matches!(end.what, What::SteppedDown | What::HigherTerm));
+    let own = scene.cluster.before(scene.leader, end.at).take(MAX_READ).take_while(|e| e.at >= end.at - BEFORE);
+    let silence = own.filter(|e| e.what == What::Silent && e.last >= end.at - SLACK).min_by_key(|event| event.took);
     let late = woke.at - scene.missed.map_or(scene.lost, Event::latest).max(scene.lost);
-    if let Some(stall) = stall {
-        let (began, took) = (stall.at - stall.took, duration(stall.took));
-        // A heartbeat also waits for a disk or for a lock, but then other lines go on.
-        let silent = woke.latest() >= stall.at - 3 * SLACK && stall.at > scene.onset + SLACK;
-        let synced = on_waking().any(|event| event.what == What::SlowSync);
-        let story = match silent {
-            true => format!(
-                "{name} sent no heartbeat for {took}, from {}, and did not react to the election.",
-                of_day(began)
-            ),
-            false => format!(
-                "{name} sent no heartbeat for {took}, from {}. It logged no slow sync, but a slow disk fits too.",
-                of_day(began)
-            ),
-        };
-        let fault = Some((began, stall.at, format!("stalled for {took}")));
-        return Some(Finding {
-            fault,
-            ..finding(Cause::Paused, silent && !synced, story, [Some(stall), scene.led.own_end])
-        });
-    }
-    // A leader that steps down on time has run, however late its clock makes that look.
-    let on_time = scene.stepped_down().is_some() && overslept != Some(true);
-    if on_time
-        || (late <= limit && overslept != Some(true))
-        || scene.led.own_end.is_none_or(|end| end.at > woke.latest() + SECOND)
-    {
+    let unheard =
+        |event: &&Event| event.what == What::Silent && event.peer == Some(scene.leader) && event.at > scene.lost;
+    let expired = scene.failures_from(Failure::TimedOut).find(|event| event.at <= woke.latest() + SECOND);
+    let witnessed = scene.events().find(unheard).or(expired);
+    // A clock that is ahead makes a prompt reaction look late too.
+    let clock = scene.cluster.members[scene.leader].lane.clock;
+    let proven = witnessed.is_some() || clock.is_some_and(|clock| (1..late / 2).contains(&clock.uncertainty_us));
+    let replaced =
+        quiet && proven && late > reader.steps_down_within_us && scene.next.is_some_and(|next| next.from < woke.at);
+    // The leader's own measure of the silence needs no other clock.
+    let overslept = reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.took > lease * 3 / 2);
+    if !(if end.what == What::SteppedDown { overslept } else { replaced }) {
         return None;
     }
     let story = format!(
-        "{name} wrote no line of Raft until {}, and only then noticed the change. A leader that runs and is cut off steps down sooner.",
-        of_day(woke.at)
+        "{name} wrote no line of Raft until {}, and only then gave up its term. A leader that runs and is cut off steps down sooner.",
+        of_day(if quiet { woke.at } else { end.at })
     );
-    let witnessed = scene.failures_to(Failure::TimedOut).next().or_else(|| {
-        scene
-            .events()
-            .find(|event| event.what == What::Silent && event.peer == Some(scene.leader) && event.at > scene.lost)
-    });
-    let sure = late > 2 * limit && (witnessed.is_some() || overslept.is_some());
-    let fault = Some((scene.onset, woke.at, "silent".to_owned()));
-    Some(Finding { fault, ..finding(Cause::Paused, sure, story, [silence, scene.led.own_end, witnessed]) })
+    let sure = quiet
+        && late > 2 * reader.steps_down_within_us
+        && (end.what == What::SteppedDown || (witnessed.is_some() && scene.has_log()));
+    let fault = quiet.then(|| (scene.onset, woke.at, "silent".to_owned()));
+    Some(Finding { fault, ..finding(Cause::Paused, sure, story, [silence, Some(end), witnessed]) })
 }
 
 /// The leader stepped down because of its followers: they had ended, or their disks stalled.
@@ -293,6 +308,7 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 /// The leader heard the others, and they did not hear it.
 fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    scene.missed.and(scene.next.filter(|next| next.leader != scene.leader))?;
     let campaigns =
         scene.events().filter(|e| e.what.is_campaign() && e.me != scene.leader && e.latest() >= scene.onset);
     let heard = campaigns.take(2).find_map(|campaign| scene.answer(campaign, |who| who == scene.leader))?;
@@ -304,7 +320,7 @@ fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         of_day(timeout.at),
     );
     let sure = scene.failures_from(Failure::TimedOut).next().is_none();
-    sure.then(|| finding(Cause::OneWayCut, sure, story, [Some(heard), Some(timeout)]))
+    sure.then(|| finding(Cause::OneWayCut, true, story, [Some(heard), Some(timeout)]))
 }
 
 /// The leader ran and did not hear the others.
@@ -314,17 +330,17 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         |e: &Event| matches!(e.what, What::Follows | What::Won | What::Started | What::GotVote) && e.peer != Some(e.me);
     let alone = || scene.own_after().skip_while(|event| !std::ptr::eq(*event, end)).take_while(|event| !rejoins(event));
     let campaigns: Vec<&Event> =
-        alone().filter(|event| event.what.is_campaign() && event.at < end.at + STOPPING).take(3).collect();
+        alone().filter(|event| event.what.is_campaign() && event.at < end.at + STOPPING).take(4).collect();
     let heard: Vec<&Event> =
         campaigns.iter().map_while(|&campaign| scene.answer(campaign, |who| who != scene.leader)).collect();
     let (own, theirs) = (scene.failures_from(Failure::TimedOut).next(), scene.failures_to(Failure::TimedOut).next());
     let stepped = format!("{name} ran, heard no quorum, and stepped down at {}.", of_day(end.at));
     // After a short cut the others hear one or two campaigns too, before the connections recover.
-    if heard.len() == 3
+    if heard.len() >= 3
         || (!heard.is_empty() && own.is_some() && theirs.is_none() && scene.cluster.reader.followers_name_leaders)
     {
         let story = format!("{stepped} The others then heard its campaigns, but it heard no answer and no new leader.");
-        let sure = own.is_some() && theirs.is_none() && heard.len() > 1;
+        let sure = theirs.is_none() && heard.len() > if own.is_some() { 1 } else { 3 };
         return Some(finding(
             Cause::OneWayCut,
             sure,
@@ -332,24 +348,29 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             [Some(end), campaigns.first().copied(), heard.first().copied(), own],
         ));
     }
-    let others_ran = scene.missed.is_some()
-        || scene.next.is_some_and(|next| next.won && next.from - end.at < BEFORE && next.leader != scene.leader);
-    let lasted = own.or(theirs).or(campaigns.first().copied());
-    let doubt = match (others_ran, lasted) {
-        (false, _) => " No line shows that the others ran, so they may have stalled or ended.",
-        (true, None) => " Contact came back soon, so a short stall fits too.",
-        (true, Some(_)) => "",
+    // Followers that stall together also leave the leader alone, but then no other leader rules while it is alone.
+    let rival = scene.next.filter(|next| next.leader != scene.leader && next.from - end.at < STOPPING);
+    let apart = rival.and_then(|next| {
+        let unheard = |e: &&Event| e.what == What::Silent && e.me == next.leader && e.peer == Some(scene.leader);
+        let campaign = alone().find(|event| event.what.is_campaign() && event.at > next.from + SLACK);
+        let timeout = || scene.failures_to(Failure::TimedOut).find(|event| event.at > next.from + SECOND);
+        campaign.or_else(|| scene.events().find(unheard)).or_else(timeout).filter(|_| next.won)
+    });
+    let (cause, doubt) = match apart {
+        Some(_) => (Cause::NetworkCut, " It was still alone after the others had elected a leader."),
+        None if own.is_some() || campaigns.len() > 1 => {
+            (Cause::NetworkCut, " The others may also have stalled or ended.")
+        }
+        None => (Cause::Unknown, " A short cut fits, and so does a short stall of the followers."),
     };
-    Some(finding(Cause::NetworkCut, doubt.is_empty(), stepped + doubt, [Some(end), lasted, theirs]))
+    Some(finding(cause, apart.is_some(), stepped + doubt, [Some(end), apart, own, theirs]))
 }
 
 /// One member had raised its term alone. The leader must step down when it learns of that term.
 fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let end = scene.led.own_end.filter(|end| end.what == What::HigherTerm)?;
     let other = end.peer?;
-    let elected = |next: &&super::leaders::Led| {
-        end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term)
-    };
+    let elected = |next: &&Led| end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term);
     if scene.next.filter(elected).is_some() {
         return None;
     }
@@ -357,6 +378,10 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let alone = earlier.take_while(|event| !matches!(event.what, What::Follows | What::Won));
     let campaigns: Vec<&Event> =
         alone.filter(|event| event.what == What::Candidate && event.term > scene.led.term).collect();
+    // Without that member's log, an election that it won fairly looks the same.
+    if campaigns.is_empty() && (end.term.is_none() || scene.next.is_none()) {
+        return None;
+    }
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("term {term}"));
     let mut story = format!(
         "{} reached {} with {term} at {}, and ended its term.",

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::{Event, NOBODY, What, Who};
+use super::event::{Event, NOBODY, What, Who, Worth};
 use super::gather::{Gathered, MAX_MEMBERS, Names, Source};
 use super::table::Reader;
 use super::writers::{self, UNIQUE_ID, resolve};
@@ -20,6 +20,10 @@ pub(super) struct Cluster {
     pub events: Vec<Event>,
     /// The file of each source.
     pub files: Vec<usize>,
+    /// Some clock is corrected by an estimate that may be seconds off.
+    pub rough_clocks: bool,
+    /// The evidence up to this time was dropped.
+    pub thinned: Option<At>,
 }
 
 #[derive(Default)]
@@ -131,10 +135,11 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
         story.problems.push(format!("The logs name more than {MAX_MEMBERS} members; the later ones are left out."));
     }
     let mut members: Vec<Member> = roster.keys.iter().map(|&key| describe(key, names)).collect();
-    cover(&mut members, &events, sources, &lanes, gathered.horizon);
+    cover(&mut members, &events, sources, &lanes, gathered.horizons[Worth::Plot as usize]);
     label(&mut members, &gathered, &lanes, story);
     let files = sources.iter().map(|source| source.file).collect();
-    let mut cluster = Cluster { reader: READERS[reader], members, events, files };
+    let thinned = gathered.horizons[Worth::Evidence as usize];
+    let mut cluster = Cluster { reader: READERS[reader], members, events, files, rough_clocks: false, thinned };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
@@ -214,6 +219,14 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         let pod = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next().filter(|pod| !pod.is_empty());
         let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
         hints.entry(lane).or_insert(hint.unwrap_or_default());
+    }
+    // `etcd-server-e1` and `etcd-server-e2` are `e1` and `e2`, but `etcd-0` stays.
+    let stems: Vec<_> = hints.values().map(|hint| hint.rsplit_once(['-', '_'])).collect();
+    let shared = |stem: &Option<(&str, &str)>| {
+        stem.zip(stems[0]).is_some_and(|(a, b)| a.0 == b.0 && a.1.starts_with(char::is_alphabetic))
+    };
+    if stems.len() > 1 && stems.iter().all(shared) {
+        hints.values_mut().zip(stems.iter().flatten()).for_each(|(hint, (_, end))| *hint = end);
     }
     let mut taken = BTreeSet::new();
     for (n, Member { lane, .. }) in members.iter_mut().enumerate() {

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::event::{Event, What};
+use super::scene::MAX_READ;
 use super::stamp::SECOND;
 
 /// How long a start may repeat old changes of members, if no line marks the end of that.
@@ -11,10 +12,16 @@ pub(super) fn complete(cluster: &mut Cluster) {
     let pre_vote = uses_pre_vote(cluster);
     let mut added = Vec::new();
     for member in &cluster.members {
-        let begin = member.log.map_or(0, |(first, _)| first);
-        campaigns(&mut cluster.events, &member.events, pre_vote, begin, &mut added);
+        campaigns(&mut cluster.events, &member.events, pre_vote, &mut added);
         lost_terms(&mut cluster.events, &member.events);
         replays(&mut cluster.events, &member.events);
+    }
+    // The member that handed over stops sending its log at that time.
+    for taken in &mut added {
+        let soon = &cluster.events[cluster.events.partition_point(|event| event.at < taken.at - SECOND)..];
+        let soon = soon.iter().take(MAX_READ).take_while(|event| event.at < taken.at + SECOND);
+        taken.peer =
+            soon.filter(|event| event.what == What::StopsSending).map(|event| event.me).find(|&who| who != taken.me);
     }
     // A stable sort keeps each before the line that it stands for.
     cluster.events.splice(0..0, added);
@@ -34,14 +41,14 @@ fn uses_pre_vote(cluster: &Cluster) -> bool {
 /// Tells pre-votes, elections and handovers apart, and gives a victory its term.
 ///
 /// hashicorp/raft logs no handover. Its only sign is a campaign that no timeout precedes.
-fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, begin: i64, added: &mut Vec<Event>) {
+fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Vec<Event>) {
     let (mut timeout, mut term) = (None, None);
     for &n in own {
         match events[n].what {
             What::TimedOut => timeout = Some(n),
             What::Campaign => {
                 let was = events[n].term.and_then(|term| term.checked_sub(1));
-                let handed = timeout.is_none() && events[n].at > begin;
+                let handed = timeout.is_none();
                 if let Some(timeout) = timeout.take() {
                     events[timeout].was = was;
                 } else if handed {
@@ -81,15 +88,19 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
 fn replays(events: &mut [Event], own: &[usize]) {
     let marked = own.iter().any(|&n| events[n].what == What::Replayed);
     let (mut until, mut voters) = (None, None::<usize>);
-    for &n in own {
+    for (position, &n) in own.iter().enumerate() {
         let (what, at) = (events[n].what, events[n].at);
         let replaying = until.is_some_and(|until| at <= until);
         match what {
             What::Started => {
                 until = Some(if marked { i64::MAX } else { at + REPLAY });
-                // The Raft library writes the voters of its snapshot just before it tells of its start.
-                if let Some(before) = voters.take().filter(|&before| at - events[before].at < SECOND) {
-                    events[before].what = What::Names;
+                voters = None;
+                // etcd's Raft library writes its voters and its role just before it tells of its start.
+                for &before in own[position.saturating_sub(2)..position].iter().rev() {
+                    let part = matches!(events[before].what, What::Follower | What::Voters | What::Names);
+                    if part && events[n].term.is_some() && at - events[before].at <= SECOND {
+                        events[before].what = What::Names;
+                    }
                 }
             }
             What::Replayed => until = None,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
-use super::event::{Event, Failure, What, Who};
+use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
 use super::scene::Scene;
 use super::stamp::SECOND;
@@ -16,6 +16,8 @@ use crate::{
 
 /// The marks of a story, about one for each pixel of a wide screen and lane. Folds widen until the marks fit.
 const MAX_MARKS: usize = 5000;
+/// The ends that are explained, the latest first. Each takes a search and a kilobyte of text.
+const MAX_ENDINGS: usize = 2000;
 /// Like marks within these times are one mark.
 const FOLDS: [i64; 6] = [10 * SECOND, 60 * SECOND, 600 * SECOND, 3600 * SECOND, 86_400 * SECOND, i64::MAX];
 
@@ -70,15 +72,20 @@ pub(super) fn draw(cluster: &Cluster, story: &mut Story) {
 }
 
 fn fault(who: Who, from: At, until: At, text: String, lines: Vec<LineId>) -> Span {
-    Span { lane: lane(who), from, until, kind: SpanKind::Fault, term: None, text, lines }
+    Span { lane: lane(who), from: from.min(until), until, kind: SpanKind::Fault, term: None, text, lines }
 }
 
 /// Writes the leaders. Returns the times at which leaders were found dead.
 fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &mut Story) -> Vec<(Who, At)> {
     let lease = cluster.events.iter().filter(|event| event.what == What::Silent).map(|event| event.took).min();
-    let mut deaths = Vec::new();
+    let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
+    if skipped > 0 {
+        story
+            .problems
+            .push(format!("Only the last {MAX_ENDINGS} leaders have a cause; open a shorter period for the others."));
+    }
     for (n, led) in leaders.iter().enumerate() {
-        let ending = led.until.map(|until| {
+        let ending = led.until.filter(|_| n >= skipped).map(|until| {
             let scene = Scene::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
             let found = cause::explain(&scene, lease);
             let lines =
@@ -148,7 +155,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         What::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
         What::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
         What::Names | What::Joined | What::Replayed | What::TransferBegun => return None,
-        What::Follower | What::Follows | What::HigherTerm => return None,
+        What::Follower | What::Follows | What::HigherTerm | What::StopsSending => return None,
         What::Campaign | What::PreVoteWon | What::Asked | What::GotVote => return None,
     })
 }
@@ -181,7 +188,7 @@ fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
         let mut open = BTreeMap::<_, usize>::new();
         folds.clear();
         for &event in &news {
-            let single = width == FOLDS[0] && !event.what.is_chatter() && event.what != What::PreCandidate;
+            let single = width == FOLDS[0] && event.what.worth() == Worth::Plot && event.what != What::PreCandidate;
             let key = (event.me, event.what, event.peer, event.failure);
             match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
                 Some((_, worst, count)) => {

@@ -17,6 +17,7 @@ pub(super) const READER: Reader = Reader {
     members,
     // The leader counts its quorum once in each election timeout, which is 1 s.
     steps_down_within_us: 1200 * MS,
+    logs_silence: false,
     followers_name_leaders: true,
     without_votes: "The logs hold no votes. etcd writes them at the level info.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",

@@ -56,6 +56,8 @@ pub(super) enum What {
     Silent,
     /// Its connection to `peer` has failed with `error`.
     Unreachable,
+    /// It has stopped sending its log to `peer`. Only a leader does, mostly as its term ends.
+    StopsSending,
     /// It has reached `peer`.
     Reached,
     /// A sync of its log `took` long.
@@ -86,6 +88,17 @@ pub(super) enum What {
     SnapshotInstalled,
 }
 
+/// What a story loses without an event.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Worth {
+    /// A mark.
+    Noise,
+    /// A cause.
+    Evidence,
+    /// A leader or a role.
+    Plot,
+}
+
 /// A fold of lines that bear on causes lasts no longer than this, so that its time stays meaningful.
 pub(super) const MAX_FOLD: i64 = 10 * SECOND;
 
@@ -101,9 +114,19 @@ impl What {
         }
     }
 
-    /// Whether a cluster can write it for weeks without a change of leader. These go first when memory is full.
-    pub fn is_chatter(self) -> bool {
-        self.folds_for().is_some() || matches!(self, Self::SlowSync | Self::Heard | Self::SnapshotSent)
+    /// Which events go first when memory is full.
+    pub fn worth(self) -> Worth {
+        match self {
+            Self::SlowRequest | Self::Drift | Self::SnapshotSaved | Self::SnapshotSent => Worth::Noise,
+            Self::Silent
+            | Self::Unreachable
+            | Self::Reached
+            | Self::LateHeartbeat
+            | Self::SlowSync
+            | Self::Heard
+            | Self::StopsSending => Worth::Evidence,
+            _ => Worth::Plot,
+        }
     }
 
     /// Whether the writer asks for votes or pre-votes.

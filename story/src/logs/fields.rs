@@ -3,7 +3,7 @@
 //! Most lines are rejected after their first few keys, and a line may be cut. A JSON parser would read each line to its
 //! end, and would refuse a cut one. Values keep their escapes.
 
-use memchr::memchr2;
+use memchr::{memchr, memchr2};
 
 /// The keys and values of a line that remain.
 #[derive(Clone, Copy)]
@@ -30,16 +30,21 @@ impl<'a> Iterator for Fields<'a> {
                 Some((key, value))
             }
             Self::Text(rest) => {
-                let (key, after) = rest.split_once('=')?;
+                let (key, after) = cut(rest, b'=')?;
                 let value;
                 (value, *rest) = match after.strip_prefix('"') {
                     Some(inside) => string(inside),
-                    None => after.split_once(' ').unwrap_or((after, "")),
+                    None => cut(after, b' ').unwrap_or((after, "")),
                 };
                 Some((key.trim_ascii_start(), value))
             }
         }
     }
+}
+
+/// `split_once` for an ASCII character, in a fraction of its time.
+pub(super) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
+    memchr(separator, text.as_bytes()).map(|at| (&text[..at], &text[at + 1..]))
 }
 
 /// Splits at the quote that ends a string.

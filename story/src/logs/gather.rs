@@ -1,10 +1,10 @@
 //! Collects the events of all files in bounded memory.
 //!
-//! Like lines are folded as they come. When the events are too many all the same, the oldest go: chatter first.
+//! Like lines are folded as they come. When the events are too many all the same, the oldest of the least worth go.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::event::{Event, NOBODY, What, Who};
+use super::event::{Event, NOBODY, What, Who, Worth};
 use super::record::Record;
 use super::stamp::SECOND;
 use super::table::{Member, Said};
@@ -111,10 +111,8 @@ pub(super) struct Gathered {
     pub sources: Vec<Source>,
     pub events: Vec<Event>,
     pub names: Names,
-    /// Chatter up to this time was dropped.
-    pub chatter_horizon: Option<At>,
-    /// All events up to this time were dropped.
-    pub horizon: Option<At>,
+    /// For each [`Worth`], the time up to which its events were dropped.
+    pub horizons: [Option<At>; 3],
     /// Lines were dropped, since the sources were too many.
     pub crowded: bool,
     /// The latest source of each tag in the current file.
@@ -161,7 +159,9 @@ impl Gathered {
 
     fn source(&mut self, file: usize, reader: usize, record: &Record) -> Option<usize> {
         let (at, tag) = (record.stamp.at, record.tag);
-        let found = self.tags.iter().rposition(|&n| self.sources[n].reader == reader && self.sources[n].tag == tag);
+        // Most tags are empty, and `memcmp` is slow on empty strings.
+        let same = |other: &str| if tag.is_empty() { other.is_empty() } else { other == tag };
+        let found = self.tags.iter().rposition(|&n| self.sources[n].reader == reader && same(&self.sources[n].tag));
         let current = found.map(|position| self.tags[position]);
         if current.is_some_and(|n| at >= self.sources[n].last - MAX_DISORDER) {
             return current;
@@ -256,17 +256,18 @@ impl Gathered {
     }
 
     fn is_forgotten(&self, event: &Event) -> bool {
-        Some(event.at) <= self.horizon || (Some(event.at) <= self.chatter_horizon && event.what.is_chatter())
+        Some(event.at) <= self.horizons[event.what.worth() as usize]
     }
 
-    /// Drops the older half of the chatter, or of all events if there is little chatter.
+    /// Drops the older half of the events up to the least worth that fills a quarter of the memory.
     fn forget(&mut self) {
-        let chatter = self.events.iter().filter(|event| event.what.is_chatter()).count() > MAX_EVENTS / 4;
-        let chosen = self.events.iter().filter(|event| !chatter || event.what.is_chatter());
-        let mut times: Vec<At> = chosen.map(|event| event.at).collect();
+        let up_to = |worth: Worth| self.events.iter().filter(move |event| event.what.worth() <= worth);
+        let many = |&worth: &Worth| up_to(worth).count() > MAX_EVENTS / 4;
+        let worth = [Worth::Noise, Worth::Evidence].into_iter().find(many).unwrap_or(Worth::Plot);
+        let mut times: Vec<At> = up_to(worth).map(|event| event.at).collect();
         let middle = times.len() / 2;
-        let horizon = if chatter { &mut self.chatter_horizon } else { &mut self.horizon };
-        *horizon = Some(*times.select_nth_unstable(middle).1);
+        let median = Some(*times.select_nth_unstable(middle).1);
+        self.horizons[..=worth as usize].iter_mut().for_each(|horizon| *horizon = median.max(*horizon));
         let mut events = std::mem::take(&mut self.events);
         events.retain(|event| !self.is_forgotten(event));
         self.events = events;

@@ -19,6 +19,8 @@ pub(super) const READER: Reader = Reader {
     members,
     // The leader's lease is never longer than the followers' timeout.
     steps_down_within_us: 250 * MS,
+    // After three leases it logs that only at the level DEBUG, so a leader that wakes from a pause steps down without it.
+    logs_silence: true,
     followers_name_leaders: false,
     without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",
@@ -31,7 +33,7 @@ const VOTERS: (&str, &str) = ("servers", "<voters>");
 
 #[rustfmt::skip]
 const SENTENCES: &[Sentence] = &[
-    // `index` is that of the configuration; `was` takes it, since 0 tells a first start as term 0 does.
+    // The index of the configuration stands in for the term: both are 0 at a first start.
     (What::Started, "initial configuration", &[("index", "<was>"), VOTERS]),
     (What::Follower, "entering follower state", &[("follower", "<me>"),
         ("leader", "<leader>"), ("leader-address", "<leader>"), ("leader-id", "<leader>")]),
@@ -57,6 +59,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Unreachable, "failed to pipeline appendEntries", &[PEER, ERROR]),
     (What::Unreachable, "failed to make requestVote RPC", &[("target", "<peer>"), ERROR]),
     (What::Reached, "pipelining replication", &[PEER]),
+    (What::StopsSending, "aborting pipeline replication", &[PEER]),
     // `command` is a word in text and a number in JSON. The list of servers tells the same.
     (What::Configured, "updating configuration", &[VOTERS]),
     (What::RemovedSelf, "removed ourself, <_>", &[]),

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::cluster::Cluster;
 use super::event::{Event, Failure, What, Who};
+use super::scene::MAX_READ;
 use super::stamp::SECOND;
 use crate::At;
 
@@ -74,7 +75,8 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
     for event in &cluster.events {
         let leader = match event.what {
             What::Started if event.term.or(event.was) == Some(0) => {
-                fresh[event.me] = Some(event.at);
+                // A member's very first start tells nothing, and its clock may be wrong.
+                fresh[event.me] = cluster.before(event.me, event.at - 1).find(|e| e.what.sets_role()).map(|_| event.at);
                 continue;
             }
             What::Won => Some(event.me),
@@ -148,11 +150,12 @@ fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {
     let ends = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::RemovedSelf);
     let mut own = cluster.since(led.leader, led.from);
     if led.line.what == What::Won {
-        own.find(|&event| std::ptr::eq(event, led.line));
+        own.by_ref().take(MAX_READ).find(|&event| std::ptr::eq(event, led.line));
     }
     let end = own.find(|event| ends(event.what))?;
     let soon = own.take_while(|event| event.at - end.at < HANDOVER && event.what != What::Started);
-    let handed = || soon.into_iter().find(|event| matches!(event.what, What::HigherTerm | What::Follower));
+    let handed =
+        || soon.into_iter().find(|event| matches!(event.what, What::HigherTerm | What::Follower | What::RemovedSelf));
     Some(if end.what == What::Stopping { handed().unwrap_or(end) } else { end })
 }
 

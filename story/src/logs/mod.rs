@@ -3,8 +3,9 @@
 //! While bytes come: `frame` cuts lines, `record` takes them apart, a server's table (`etcd`, `hashicorp`) gives them a
 //! meaning (`event`), and `gather` keeps the events in bounded memory.
 //!
-//! At the end: `writers` finds who wrote what, `cluster` joins the files, `clocks` lines the clocks up, `complete` fills in what lines leave to
-//! their neighbours, `leaders` finds the leaderships, `cause` explains their ends, and `roles` and `draw` write the story.
+//! At the end: `writers` finds who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
+//! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends, and
+//! `roles` and `draw` write the story.
 
 mod cause;
 mod clocks;
@@ -96,11 +97,9 @@ impl Logs {
     pub fn finish(mut self) -> Story {
         self.end_file();
         let (mut story, gathered) = (self.story, self.lines.gathered);
-        let horizons = [
-            (gathered.horizon, "all lines"),
-            (gathered.chatter_horizon, "slow requests, lost contacts and refused votes"),
-        ];
-        if let Some((at, what)) = horizons.iter().find_map(|&(at, what)| Some((time::format(Axis::Wall, at?), what))) {
+        let dropped = ["slow requests and snapshots", "lost contacts and stalls", "all lines"];
+        let mut horizons = gathered.horizons.iter().zip(dropped).rev();
+        if let Some((at, what)) = horizons.find_map(|(&at, what)| Some((time::format(Axis::Wall, at?), what))) {
             story.problems.push(format!(
                 "The logs tell more than one story can hold, so {what} up to {at} are left out; open a shorter period to see them."
             ));
@@ -109,8 +108,8 @@ impl Logs {
             story.problems.push("The input changes its writer or jumps back in time too often, so some lines are left out; give each member a file of its own.".to_owned());
         }
         if let Some(mut cluster) = cluster::assemble(gathered, &mut story) {
-            clocks::align(&mut cluster, &mut story);
             complete::complete(&mut cluster);
+            clocks::align(&mut cluster, &mut story);
             draw::draw(&cluster, &mut story);
         }
         story

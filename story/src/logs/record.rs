@@ -4,7 +4,7 @@
 
 use memchr::{memchr, memmem};
 
-use super::fields::Fields;
+use super::fields::{Fields, cut};
 use super::stamp::{self, Stamp};
 use crate::At;
 
@@ -99,7 +99,7 @@ fn text(after: &str) -> Option<(Layout, &str, Fields<'_>)> {
             Some((Layout::Capnslog, &after[after.len() - message.len()..], Fields::Text("")))
         }
         [b' ', b'[', b'T' | b'D' | b'I' | b'W' | b'E', b'A'..=b'Z', ..] => {
-            let said = without_module(after.split_once(']')?.1.trim_ascii_start());
+            let said = without_module(cut(after, b']')?.1.trim_ascii_start());
             let colon = memchr(b'=', said.as_bytes()).and_then(|equals| said[..equals].rfind(':'));
             let (message, fields) = colon.map_or((said, ""), |colon| (&said[..colon], &said[colon + 1..]));
             Some((Layout::Hclog, message, Fields::Text(fields)))
@@ -109,7 +109,7 @@ fn text(after: &str) -> Option<(Layout, &str, Fields<'_>)> {
 }
 
 fn without_module(text: &str) -> &str {
-    text.split_once(' ').filter(|(module, _)| module.ends_with(':')).map_or(text, |(_, message)| message)
+    cut(text, b' ').filter(|(module, _)| module.ends_with(':')).map_or(text, |(_, message)| message)
 }
 
 /// Under systemd, capnslog leaves the time to the journal: `host etcd[123]: message`.

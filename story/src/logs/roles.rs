@@ -26,7 +26,7 @@ pub(super) fn draw(cluster: &Cluster, leaders: &[Led], deaths: &[(Who, At)], quo
             let end = died.map(|&(_, at)| (at, SpanKind::Down)).or(unseen.map(|at| (at, SpanKind::Unknown)));
             turns.extend(end.map(|(at, kind)| Turn { at, kind, term: None, line: None }));
         }
-        // At one time, a leader that won comes after the candidate, and one that ends before the follower.
+        // A victory is among the member's own turns, in its place after the candidacy.
         let own = own_turns(cluster, who);
         turns.retain(|turn| turn.line.is_none_or(|line| line.what != What::Won));
         turns.extend(own);
@@ -36,7 +36,7 @@ pub(super) fn draw(cluster: &Cluster, leaders: &[Led], deaths: &[(Who, At)], quo
         for (turn, until) in
             turns.iter().zip(ends).filter(|(turn, until)| turn.at < *until || turn.kind == SpanKind::Leader)
         {
-            let (from, lines) = (turn.at, quotes.all(turn.line));
+            let (from, lines) = (turn.at.min(until), quotes.all(turn.line));
             story.spans.push(Span {
                 lane: lane(who),
                 from,
@@ -78,10 +78,7 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
         if event.what == What::Stopping {
             turns.push(Turn { at: event.at, kind: SpanKind::Down, term: None, line: Some(event) });
         }
-        // The Raft library tells of the voters and the role just before it tells of its start.
-        if !matches!(event.what, What::Follower | What::Voters) {
-            previous = Some(event);
-        }
+        previous = Some(event);
     }
     // A member that is told to stop still hands over and votes. It is down after its last role.
     for n in 1..turns.len() {
@@ -95,12 +92,6 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
 
 /// A follower that starts again without a shutdown ended at some time after its last event.
 fn end_of_life<'a>(turns: &mut Vec<Turn<'a>>, previous: Option<&Event>, start: &Event) {
-    turns.pop_if(|turn| {
-        turn.kind == SpanKind::Follower
-            && turn.line.is_some_and(|line| {
-                line.what == What::Follower && line.term == start.term && line.latest() + 1000 >= start.at
-            })
-    });
     let running = turns.last().is_some_and(|turn| !matches!(turn.kind, SpanKind::Down | SpanKind::Leader));
     let stopped = turns
         .iter()

@@ -7,7 +7,7 @@ use super::event::{Event, Failure, MAX_FOLD, What, Who};
 use super::leaders::Led;
 use super::stamp::{MS, SECOND};
 use crate::At;
-use crate::time::of_day;
+use crate::time::{duration, of_day};
 
 /// A fault ends a leadership within this time: Consul's and Vault's followers wait up to 10 s.
 pub(super) const BEFORE: i64 = 12 * SECOND;
@@ -28,6 +28,8 @@ pub(super) struct Scene<'a> {
     pub name: &'a str,
     /// The first line of a follower that misses the leader for good.
     pub missed: Option<&'a Event>,
+    /// The winner's line that shows a handover.
+    pub taken: Option<&'a Event>,
     /// The first sign of the end.
     pub onset: At,
     /// The sign that decided it: the winner missed the leader, or the leader ended by itself.
@@ -47,16 +49,36 @@ impl<'a> Scene<'a> {
         for event in around(until, led.from, horizon + SLACK).iter().filter(|event| event.me != led.leader) {
             if event.leader == Some(led.leader) && matches!(event.what, What::TimedOut | What::LostLeader) {
                 losses.insert(event.me, event);
-            } else if event.leader == Some(led.leader) && event.what == What::Follows {
+            } else if event.at < until - TOGETHER && matches!(event.what, What::Follows | What::Follower) {
                 losses.remove(&event.me);
             }
         }
-        let decisive = next.and_then(|next| losses.get(&next.leader)).or(losses.values().max_by_key(|event| event.at));
-        let lost = decisive.map_or(until, |event| event.at.min(until));
+        let by_itself = led.own_end.is_some_and(|end| end.at <= until && end.what != What::Started);
+        let latest = losses.values().max_by_key(|event| event.at).filter(|_| !by_itself);
+        let decisive = next.and_then(|next| losses.get(&next.leader)).or(latest);
+        let taken = next.and_then(|next| takeover(cluster, led, next));
+        let given_up =
+            led.own_end.filter(|end| end.what != What::Started && (taken.is_some() || has_left(cluster, end)));
+        // A leader that gave up freely is judged by its own clock.
+        let lost = given_up.or(decisive.copied().filter(|event| event.at < until)).map_or(until, |event| event.at);
         let missed = losses.values().copied().filter(|event| event.at >= lost - TOGETHER).min_by_key(|event| event.at);
+        let missed = missed.filter(|_| given_up.is_none());
         let onset = missed.map_or(lost, |event| event.at.min(lost));
-        let events = around(lost, onset - BEFORE - MAX_FOLD, lost + AFTER);
-        Self { cluster, led, next, leader: led.leader, name: cluster.name(led.leader), missed, onset, lost, events }
+        // What follows the leader's own return to office belongs to another end.
+        let returned = next.filter(|next| next.leader == led.leader).map_or(At::MAX, |next| next.from);
+        let events = around(lost, onset - BEFORE - MAX_FOLD, returned.min(lost + AFTER));
+        Self {
+            cluster,
+            led,
+            next,
+            leader: led.leader,
+            name: cluster.name(led.leader),
+            missed,
+            taken,
+            onset,
+            lost,
+            events,
+        }
     }
 
     /// The events of the time in which the fault may have begun, up to its late traces.
@@ -73,9 +95,9 @@ impl<'a> Scene<'a> {
 
     /// The leader's own events from the first sign on, however late they come.
     pub fn own_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
-        let (from, won) = (self.onset - SLACK, self.led.line.at.min(self.led.from));
+        let (from, won) = (self.onset - SLACK, self.led.won.then_some(self.led.from));
         let own = self.cluster.since(self.leader, from - SECOND).take(MAX_READ);
-        own.filter(move |event| event.latest() >= from && event.at > won)
+        own.filter(move |event| event.latest() >= from && Some(event.at) > won)
     }
 
     /// The others' lines about a connection to the leader that failed in this way.
@@ -107,6 +129,16 @@ impl<'a> Scene<'a> {
         self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
     }
 
+    /// The first line in which another member finds the leader's process gone, up to the election.
+    pub fn closed(&self) -> Option<&'a Event> {
+        self.failures_to(Failure::Closed).find(|event| event.at <= self.elected())
+    }
+
+    /// A time by which the others have tried to reach the leader for an election.
+    pub fn elected(&self) -> At {
+        self.next.map_or(self.lost, |next| next.from.clamp(self.lost, self.lost + BEFORE)) + SECOND
+    }
+
     /// Whether a stall that ended with this line lasted when the leader was missed.
     pub fn covers(&self, stall: &Event) -> bool {
         let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
@@ -125,19 +157,45 @@ impl<'a> Scene<'a> {
 
     /// One sentence on how the others took over.
     pub fn election(&self) -> String {
-        let missed = self.missed.map(|event| (self.cluster.name(event.me), of_day(event.at)));
-        let won = self.next.map(|next| {
-            let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
-            let when = if next.won { format!(" at {}", of_day(next.from)) } else { String::new() };
-            format!("{} won {term}{when}", self.cluster.name(next.leader))
+        let missed = self.missed.map(|event| {
+            let lost = format!("{} lost its leader at {}", self.cluster.name(event.me), of_day(event.at));
+            (event, lost)
         });
-        match (missed, won) {
-            (Some((follower, at)), Some(won)) => format!("{follower} lost its leader at {at}, and {won}."),
-            (Some((follower, at)), None) => {
-                format!("{follower} lost its leader at {at}, and the logs show no later one.")
-            }
-            (None, Some(won)) => format!("{won}."),
-            (None, None) => "The logs show no later leader.".to_owned(),
+        let Some(next) = self.next else {
+            return missed.map_or("The logs show no later leader.".to_owned(), |(_, lost)| {
+                format!("{lost}, and the logs show no later one.")
+            });
+        };
+        let winner = self.cluster.name(next.leader);
+        let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
+        let Some((event, lost)) = missed else {
+            return format!(
+                "{winner} won {term}{}.",
+                if next.won { format!(" at {}", of_day(next.from)) } else { String::new() }
+            );
+        };
+        let later = if next.won && next.from > event.at {
+            format!(" {} later", duration(next.from - event.at))
+        } else {
+            String::new()
+        };
+        if event.me == next.leader {
+            format!("{lost} and{later} won {term}.")
+        } else {
+            format!("{lost}, and{later} {winner} won {term}.")
         }
     }
+}
+
+/// The line in which the winner is told to take over this term. The term finds it even if a clock is wrong.
+fn takeover<'a>(cluster: &'a Cluster, led: &Led, next: &Led) -> Option<&'a Event> {
+    let mut own =
+        cluster.before(next.leader, next.from).take(MAX_READ).take_while(|event| event.at > next.from - BEFORE);
+    own.find(|event| event.what == What::TakesOver && led.term.is_none_or(|term| event.was == Some(term)))
+}
+
+/// Whether the leader had taken itself out of the voters just before its `end`.
+fn has_left(cluster: &Cluster, end: &Event) -> bool {
+    let mut own = cluster.before(end.me, end.at).take(MAX_READ).take_while(|event| event.at > end.at - SECOND);
+    own.any(|event| event.what == What::RemovedSelf)
 }

@@ -32,6 +32,8 @@ pub(super) struct Reader {
     pub members: fn(&str) -> Vec<Member<'_>>,
     /// With default settings, a leader that runs and is cut off steps down at most this long after a follower's timeout.
     pub steps_down_within_us: i64,
+    /// A leader that runs logs which follower it has not heard just before it steps down.
+    pub logs_silence: bool,
     /// Followers log each change of leader.
     pub followers_name_leaders: bool,
     /// What to say if the logs hold no vote.
@@ -171,7 +173,7 @@ impl Pattern {
 
     /// The text in each hole, if all of `text` matches.
     fn split<'a>(&self, text: &'a str) -> Option<[&'a str; MAX_HOLES]> {
-        let mut rest = text.strip_prefix(self.start)?;
+        let mut rest = if self.start.is_empty() { text } else { text.strip_prefix(self.start)? };
         let mut texts = [""; MAX_HOLES];
         for ((_, words), taken) in self.holes.iter().zip(&mut texts) {
             let end = if words.needle().is_empty() { rest.len() } else { words.find(rest.as_bytes())? };

@@ -222,8 +222,10 @@ fn members(story: &Story) -> Vec<Block> {
             let marks = story.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
             tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "event")
         };
-        let clock =
-            lane.clock.map(|c| format!("{} ± {}", time::duration(c.ahead_us), time::duration(c.uncertainty_us)));
+        let clock = lane.clock.map(|clock| match (clock.ahead_us, clock.uncertainty_us) {
+            (0, 0) => "(the reference)".to_owned(),
+            (ahead, uncertainty) => format!("{} ± {}", time::duration(ahead), time::duration(uncertainty)),
+        });
         rows.push(vec![
             lane.name.clone(),
             lane.id.clone().unwrap_or_default(),

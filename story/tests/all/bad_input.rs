@@ -1,0 +1,135 @@
+//! Bad input gets one sentence, the rest is still shown, and the story stays bounded.
+
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::RngSeed;
+use quorumscope_story::{Logs, MarkKind, report};
+
+use crate::{etcd, fault, hashicorp, read, rows};
+
+/// The problems of the etcd sample with one more file, which must not change the leaders.
+fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
+    let mut files: Vec<(String, Vec<u8>)> = etcd().into_iter().map(|(name, text)| (name, text.into())).collect();
+    files.push((name.to_owned(), bytes.into()));
+    let (story, plain) = (read(&files), read(&etcd()));
+    assert_eq!((rows(&story), story.marks.len()), (rows(&plain), plain.marks.len()));
+    story.problems
+}
+
+#[test]
+fn a_file_without_a_log_gets_one_sentence() {
+    assert_eq!(problems_with("a", ""), ["a is empty; check the command that collected it."]);
+    assert_eq!(
+        problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
+        ["a is binary and is left out; give logs as UTF-8 text."]
+    );
+    let unknown = "a has no line of a known format (etcd log, hashicorp/raft log) and is left out.";
+    assert_eq!(problems_with("a", "Dear diary\n"), [unknown]);
+}
+
+#[test]
+fn two_files_of_one_member_count_once() {
+    let expected = "etcd-server-e1.log and copy are both logs of e1 and overlap; their common lines count once.";
+    assert_eq!(problems_with("copy", etcd().remove(0).1), [expected]);
+}
+
+#[test]
+fn a_file_of_another_cluster_is_left_out() {
+    let expected = "a has lines of another cluster, which are left out; open them on their own.";
+    assert_eq!(problems_with("a", fault("etcd-3.4-killed").remove(0).1), [expected]);
+    let mut files = hashicorp();
+    files.insert(0, ("a".to_owned(), fault("consul-paused").remove(0).1));
+    let story = read(&files);
+    assert_eq!((rows(&story), story.problems), (rows(&read(&hashicorp())), vec![expected.to_owned()]));
+}
+
+#[test]
+fn a_file_of_another_server_is_left_out() {
+    let expected = "a has lines of another cluster in another format (hashicorp/raft log), which are left out; open them on their own.";
+    assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
+}
+
+#[test]
+fn a_truncated_line_is_not_believed() {
+    let mut files = etcd();
+    files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
+    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so this line is left out."]);
+    // The term was 23; a leader of term 2 would be a false alarm.
+    let mut files = hashicorp();
+    files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
+    let story = read(&files);
+    assert_eq!(story.problems, ["hashicorp-raft-2.log:217 is truncated, so this line is left out."]);
+    assert_eq!(story.checks[0].holds, Some(true));
+}
+
+#[test]
+fn a_cluster_that_was_built_anew_is_no_violation() {
+    let again = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
+    let swap = |text: String| text.replace("term=2", "term=3");
+    let files: Vec<_> = hashicorp()
+        .into_iter()
+        .map(|(name, text)| (name, text.clone() + &swap(again(&text[..text.find(":28:5").unwrap() - 13]))))
+        .collect();
+    let story = read(&files);
+    assert_eq!(story.checks[0].holds, Some(true));
+    assert!(story.problems[0].starts_with("The terms start again"), "{:?}", story.problems);
+}
+
+#[test]
+fn a_clock_that_is_set_back_is_marked() {
+    let mut files = etcd();
+    files[0].1 = files[0].1.replace("22:53:46", "22:53:40");
+    assert!(read(&files).marks.iter().any(|mark| mark.text == "The clock of e1 jumped back by 2.6 s."));
+}
+
+#[test]
+fn repeated_lines_are_folded_and_counted() {
+    let mut files = etcd();
+    let line = |ms: u32| {
+        format!(
+            r#"{{"level":"warn","ts":"2026-12-18T22:53:47.{ms:03}Z","msg":"apply request took too long","took":"{ms}ms"}}"#
+        )
+    };
+    files[0].1.extend((0..1000).map(|ms| line(ms) + "\n"));
+    let story = read(&files);
+    let slow =
+        story.marks.iter().filter(|mark| mark.kind == MarkKind::Slow).map(|mark| (mark.count, mark.text.as_str()));
+    assert_eq!(Vec::from_iter(slow), [(1000, "A request on e1 took too long: 999 ms.")]);
+}
+
+#[test]
+fn a_flood_of_elections_keeps_the_latest_and_says_so() {
+    let mut logs = Logs::default();
+    for term in 1..=61_000 {
+        let (seconds, what) = (1_797_634_418 + term, if term % 100 == 0 { "leader" } else { "candidate" });
+        logs.push(format!("{{\"ts\":{seconds}.5,\"msg\":\"a1 became {what} at term {term}\"}}\n").as_bytes());
+    }
+    let story = logs.finish();
+    assert_eq!((story.leaders.len(), story.leaders[309].term), (310, Some(61_000)));
+    assert!(story.problems[0].starts_with("The logs tell more than one story can hold"));
+    assert!(story.marks.len() <= 5000 && report::text(&story).lines().count() < 250);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(21), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn mutated_logs_never_panic_and_keep_their_ids_in_range(sample in 0..4_usize, edits in prop::collection::vec(any::<(Index, Index, Index, u8)>(), 1..200)) {
+        let files = [etcd, hashicorp, || fault("etcd-3.4-text-slow-disk"), || fault("nomad-json-killed")][sample]();
+        let mut files: Vec<(String, Vec<u8>)> = files.into_iter().map(|(name, text)| (name, text.into())).collect();
+        for (file, at, from, byte) in edits {
+            let bytes = &mut files[file.index(3)].1;
+            let (at, from) = (at.index(bytes.len()), from.index(bytes.len()));
+            match byte % 4 {
+                0 => bytes[at] = byte,
+                1 => _ = bytes.splice(at..at, bytes[from..].iter().take(byte.into()).copied().collect::<Vec<_>>()),
+                2 => _ = bytes.splice(at..at, "é".bytes()),
+                _ => bytes[at..].iter_mut().filter(|digit| digit.is_ascii_digit()).take(1).for_each(|digit| *digit = b'0' + byte % 10),
+            }
+        }
+        let story = read(&files);
+        prop_assert!(story.spans.iter().all(|span| span.from <= span.until && (span.lane.0 as usize) < story.lanes.len()));
+        prop_assert!(story.marks.iter().flat_map(|mark| &mark.lines).all(|id| (id.0 as usize) < story.lines.len()));
+        prop_assert!(!report::text(&story).contains(|c: char| c.is_control() && c != '\n'));
+    }
+}

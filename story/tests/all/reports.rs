@@ -1,0 +1,43 @@
+//! What a report says first, and what it keeps from the terminal.
+
+use quorumscope_story::{Axis, Check, Mark, MarkKind, Story, report};
+
+use crate::{fault, read};
+
+#[test]
+fn the_answer_comes_first_and_its_proof_names_file_and_line() {
+    let story = read(&fault("etcd-3.4-slow-disk"));
+    for report in [report::text(&story), report::markdown(&story)] {
+        assert!(report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk.\n"));
+        assert!(report.contains("The disk of m1 took 3.1 s for one sync"));
+        assert!(report.lines().any(|line| line.contains("slow-disk/m1.log:") && line.contains("slow fdatasync")));
+        assert!(report.contains("Next: Look at etcd"));
+    }
+}
+
+#[test]
+fn the_input_can_neither_steer_the_terminal_nor_write_markdown() {
+    let mut story = read(&fault("etcd-3.4-slow-disk"));
+    story.lanes[0].name = "\u{1b}[2J<b>|[a](b)".to_owned();
+    story.lines.iter_mut().for_each(|line| line.text = "\u{9b}\n```\n# title".to_owned());
+    let (text, markdown) = (report::text(&story), report::markdown(&story));
+    assert!(!format!("{text}{markdown}").contains(|c: char| c.is_control() && c != '\n'));
+    assert!(
+        markdown.contains(r"\[2J\<b\>\|\[a\](b)") && markdown.contains("````text\n") && !markdown.contains("\n# title")
+    );
+}
+
+#[test]
+fn a_story_without_leaders_tells_its_check_and_its_steps() {
+    let step = Mark { lane: None, at: 3, kind: MarkKind::Step, text: "Vote".into(), count: 1, lines: Vec::new() };
+    let check = Check {
+        name: "agreement".into(),
+        holds: Some(false),
+        text: "Two values.".into(),
+        at: Some(3),
+        lines: Vec::new(),
+    };
+    let text = report::text(&Story { axis: Axis::Step, marks: vec![step], checks: vec![check], ..Story::default() });
+    assert!(text.starts_with("Violated: agreement.\n") && text.contains("is violated at step 3. Two values."));
+    assert!(text.contains("Vote") && !text.contains("Leaders"));
+}

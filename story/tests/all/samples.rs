@@ -1,0 +1,173 @@
+//! Each sample gives what `tests/samples/README.md` says.
+
+use quorumscope_story::time::{self, of_day};
+use quorumscope_story::{Axis, Cause, LaneId, MarkKind, SpanKind, Story};
+
+use crate::{edit, etcd, fault, hashicorp, keep, read, row, rows};
+
+/// Each run: the leader's file, its term, and what was done to it.
+const FAULTS: [(&str, usize, u64, Cause); 12] = [
+    ("etcd-3.4-killed", 0, 2, Cause::ProcessEnded),
+    ("etcd-3.4-paused", 0, 3, Cause::Paused),
+    ("etcd-3.4-slow-disk", 0, 2, Cause::SlowDisk),
+    ("etcd-3.4-cut-to-leader", 0, 3, Cause::OneWayCut),
+    ("etcd-3.4-cut-both-ways", 0, 2, Cause::NetworkCut),
+    ("etcd-3.4-text-slow-disk", 1, 2, Cause::SlowDisk),
+    ("etcd-3.5-cut-from-leader", 1, 2, Cause::OneWayCut),
+    ("etcd-3.5-transfer", 0, 2, Cause::Transfer),
+    ("etcd-3.5-restarted", 0, 2, Cause::Shutdown),
+    ("etcd-3.5-removed", 0, 2, Cause::ConfigurationChange),
+    ("consul-paused", 0, 2, Cause::Paused),
+    ("nomad-json-killed", 2, 2, Cause::ProcessEnded),
+];
+
+fn ending(story: &Story, term: u64) -> Option<(Cause, bool)> {
+    rows(story).into_iter().find(|row| row.0 == Some(term))?.2
+}
+
+fn role(story: &Story, lane: u32, time: &str) -> SpanKind {
+    let holds = |from, until| of_day(from).as_str() <= time && time < of_day(until).as_str();
+    let mut spans = story.spans.iter().filter(|span| span.lane == LaneId(lane) && span.kind != SpanKind::Fault);
+    spans.find(|span| holds(span.from, span.until)).unwrap().kind
+}
+
+#[test]
+fn hashicorp_sample_tells_six_causes_with_and_without_debug_lines() {
+    for files in [hashicorp(), keep(&hashicorp(), |line| !line.contains("[DEBUG]"))] {
+        let story = read(&files);
+        let expected = [
+            row(2, "n1", Some((Cause::ProcessEnded, true))),
+            row(3, "n2", Some((Cause::Paused, true))),
+            row(4, "n1", Some((Cause::NetworkCut, true))),
+            row(5, "n2", Some((Cause::Transfer, true))),
+            row(6, "n1", Some((Cause::Shutdown, true))),
+            row(7, "n2", Some((Cause::QuorumLost, true))),
+        ];
+        assert_eq!(rows(&story), expected);
+        let won: Vec<String> = story.leaders.iter().map(|led| of_day(led.from)).collect();
+        assert_eq!(
+            won,
+            ["23:28:44.203", "23:28:50.450", "23:29:11.169", "23:29:21.937", "23:29:33.327", "23:29:45.184"]
+        );
+        assert_eq!(time::format(Axis::Wall, story.end), "2026-12-18 23:29:50.386");
+        let members = story.marks.iter().filter(|mark| mark.kind == MarkKind::Members).map(|mark| &mark.text);
+        assert_eq!(Vec::from_iter(members), ["The voters became n1 and n2.", "The voters became n1, n2 and n3."]);
+        assert_eq!((story.checks[0].holds, story.lanes.len(), story.problems.len()), (Some(true), 3, 0));
+        let debug = files[0].1.contains("[DEBUG]");
+        assert_eq!(story.arrows.len(), if debug { 6 } else { 0 });
+        assert_eq!(story.missing.iter().any(|sentence| sentence.contains("DEBUG")), !debug);
+    }
+}
+
+#[test]
+fn a_role_that_no_line_tells_is_unknown() {
+    let story = read(&hashicorp());
+    assert_eq!(role(&story, 0, "23:28:48"), SpanKind::Leader);
+    assert_eq!(role(&story, 0, "23:28:52"), SpanKind::Down);
+    assert_eq!(role(&story, 1, "23:29:13"), SpanKind::Unknown);
+    assert_eq!(role(&story, 0, "23:29:25"), SpanKind::PreCandidate);
+    assert_eq!(role(&story, 2, "23:29:49"), SpanKind::Down);
+}
+
+#[test]
+fn etcd_sample_tells_the_kill_and_no_change_of_members() {
+    let story = read(&etcd());
+    let expected = [
+        row(2, "e2", Some((Cause::ProcessEnded, true))),
+        row(3, "e1", Some((Cause::Transfer, false))),
+        row(4, "e3", None),
+    ];
+    assert_eq!(rows(&story), expected);
+    assert!(story.marks.iter().all(|mark| mark.kind != MarkKind::Members));
+    assert_eq!(story.arrows.len(), 5);
+    let last =
+        |name| &story.values.iter().rfind(|value| value.lane == Some(LaneId(1)) && value.name == name).unwrap().value;
+    assert_eq!([last("term"), last("last_index"), last("commit")], ["4", "63", "32"]);
+}
+
+#[test]
+fn each_injected_fault_is_named_for_sure() {
+    for (run, _, term, cause) in FAULTS {
+        let story = read(&fault(run));
+        assert_eq!(ending(&story, term), Some((cause, true)), "{run}");
+        assert_eq!((story.checks[0].holds, story.lanes.len(), &story.problems[..]), (Some(true), 3, &[][..]), "{run}");
+    }
+}
+
+#[test]
+fn with_a_file_missing_no_cause_is_sure_and_wrong() {
+    for (run, leader, term, cause) in FAULTS {
+        for absent in 0..3 {
+            let mut files = fault(run);
+            files.remove(absent);
+            let story = read(&files);
+            assert!(story.missing[0].starts_with("The input has no log of"), "{run} without {absent}");
+            let (found, sure) = ending(&story, term).unwrap();
+            assert!(found == cause || !sure, "{run} without {absent}: {found:?}");
+            assert!(absent != leader || cause == Cause::ConfigurationChange || !sure, "{run}");
+        }
+    }
+}
+
+#[test]
+fn a_log_that_begins_after_the_election_still_names_the_leader() {
+    let files = keep(&fault("etcd-3.4-slow-disk"), |line| line[22..41] >= *"2026-12-25T22:13:05");
+    let story = read(&files);
+    assert_eq!(rows(&story)[0], row(2, "m1", Some((Cause::SlowDisk, true))));
+    assert!(story.missing.iter().any(|sentence| sentence.contains("do not show the election of m1")));
+}
+
+#[test]
+fn a_member_that_returns_with_a_higher_term_ends_the_next_leadership() {
+    assert_eq!(ending(&read(&fault("etcd-3.4-cut-both-ways")), 3), Some((Cause::Disrupted, true)));
+}
+
+#[test]
+fn every_finding_quotes_lines_that_stand_in_the_files() {
+    for files in FAULTS.map(|(run, ..)| fault(run)).into_iter().chain([etcd(), hashicorp()]) {
+        let story = read(&files);
+        let endings = story.leaders.iter().filter_map(|led| led.ending.as_ref().map(|ending| &ending.lines));
+        let others = story.marks.iter().map(|mark| &mark.lines).chain(story.arrows.iter().map(|arrow| &arrow.lines));
+        assert!(endings.chain(story.leaders.iter().map(|led| &led.lines)).chain(others).all(|lines| !lines.is_empty()));
+        let texts: Vec<Vec<&str>> = files.iter().map(|(_, text)| text.lines().collect()).collect();
+        for line in &story.lines {
+            assert!(texts[line.file as usize][line.number as usize - 1].contains(line.text.trim_end_matches('…')));
+        }
+    }
+}
+
+#[test]
+fn a_clock_that_is_minutes_off_is_measured_and_changes_no_cause() {
+    // A wrong zone moves all times of one file.
+    let wrong = |files, member| {
+        edit(&files, |n, line| if n == member { line.replacen('Z', "-0007", 1) + "\n" } else { format!("{line}\n") })
+    };
+    for (files, member) in [(etcd(), 0), (etcd(), 1), (hashicorp(), 0), (hashicorp(), 1)] {
+        let (right, story) = (read(&files), read(&wrong(files, member)));
+        assert_eq!(rows(&story), rows(&right), "{member}");
+        let clock = story.lanes[member].clock.unwrap();
+        assert!((clock.ahead_us - 420_000_000).abs() <= clock.uncertainty_us.min(10_000), "{member}: {clock:?}");
+    }
+}
+
+#[test]
+fn two_winners_of_one_term_violate_election_safety() {
+    let story = read(&edit(&hashicorp(), |_, line| line.replace("won: term=4", "won: term=3") + "\n"));
+    let check = &story.checks[0];
+    assert_eq!(check.holds, Some(false));
+    let quoted = check.lines.iter().map(|id| &story.lines[id.0 as usize]).map(|line| (line.file, line.number));
+    assert_eq!(Vec::from_iter(quoted), [(1, 27), (0, 47)]);
+}
+
+#[test]
+fn a_quiet_leaders_log_may_begin_with_its_end() {
+    let between = |from: &str, to: &str| {
+        keep(&hashicorp(), |line| (from..to).contains(&&line[14..19]) && !line.contains("[DEBUG]"))
+    };
+    assert_eq!(
+        rows(&read(&between("29:31", "29:42"))),
+        [row(5, "n2", Some((Cause::Transfer, true))), row(6, "n1", None)]
+    );
+    let story = read(&keep(&fault("consul-paused"), |line| line.trim_start()[11..19] >= *"22:24:50"));
+    assert_eq!(ending(&story, 2), Some((Cause::Paused, true)));
+}
