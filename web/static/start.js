@@ -33,6 +33,32 @@ function stop(dialog, reason) {
   dialog.showModal();
 }
 
+/** Sends dropped or chosen files to story.html, unless they are one trace. A live page keeps its recording. */
+function watchFiles() {
+  let returned;
+  const openTrace = file => {
+    returned = new DragEvent("drop", { dataTransfer: new DataTransfer() });
+    returned.dataTransfer.items.add(file);
+    dispatchEvent(returned);
+  };
+  const divert = event => {
+    const source = event.dataTransfer ?? event.target;
+    const files = [...(source.files ?? [])];
+    const isTrace = files.length === 1 && files[0].name.endsWith(".qs-trace");
+    if (files.length === 0 || isTrace || event === returned || document.querySelector(".bar .live")) return;
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    // A drop's folders are gone once its event has ended.
+    const entries = [...(source.items ?? [])].map(item => item.webkitGetAsEntry());
+    if (event.type === "change") source.value = "";
+    import("./story-files.js").then(
+      story => story.handOver(files, entries, openTrace),
+      () => openTrace(files[0]),
+    );
+  };
+  for (const kind of ["drop", "change"]) addEventListener(kind, divert, { capture: true });
+}
+
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
   const dialog = document.getElementById("incomplete");
@@ -55,6 +81,7 @@ export default async function () {
   // No `await` between these two: the page has to listen before the worker answers.
   worker?.postMessage({ first, rest, restUrl });
   start(worker);
+  watchFiles();
   // If this download fails, the first call that needs the rest tries again.
   if (isSplit && !rest) loadRest().then(rest => worker?.postMessage({ rest }), () => {});
 }

@@ -29,7 +29,7 @@ const STEPS: [Step; 14] = [
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
-    Step { name: "element", shows: "embedded figures work in Chromium", check: element::test },
+    Step { name: "element", shows: "figures and stories work in Chromium", check: element::test },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 

@@ -1,7 +1,8 @@
 //! Builds the page into `dist/` and serves it.
 //!
 //! One wasm module serves the page and its worker; `size.rs` splits it in two. Another module reads and writes trace
-//! files. The build assembles the page in a staging folder, so an interrupted build leaves the old page.
+//! files, and a third is `story.html`. The build assembles the page in a staging folder, so an interrupted build leaves
+//! the old page.
 
 use crate::{element, place, site, size, tools};
 use anyhow::{Context as _, Result, bail};
@@ -17,6 +18,12 @@ const PAGE: &str = "quorumscope_web";
 
 /// The module that is fetched with the first trace file.
 pub const TRACES: &str = "quorumscope_traces";
+
+/// The module of `story.html`.
+pub const STORY: &str = "quorumscope_story";
+
+/// The samples that `story.html` offers as its example.
+const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
 /// How much time the build may take for a smaller and faster page.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,6 +59,11 @@ pub fn build(build: Build) -> Result<()> {
     let index = web.join("index.html");
     fs::copy(&index, staging.join("index.html")).with_context(|| format!("cannot read {}", index.display()))?;
     bind(&modules.join(TRACES).with_extension("wasm"), TRACES, build, &staging)?;
+    bind(&modules.join(STORY).with_extension("wasm"), STORY, build, &staging)?;
+    fs::create_dir(staging.join("example"))?;
+    for name in EXAMPLE {
+        fs::copy(place::root().join("tests/samples").join(name), staging.join("example").join(name))?;
+    }
     let module = modules.join("quorumscope-web.wasm");
     if build == Build::Release && has_node() {
         let (page, figure) = place::join(|| size::split("page", &module, PAGE, &staging), || element::build(&staging));

@@ -12,10 +12,11 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// Each download and its limit in bytes of brotli.
-const BUDGETS: [(&str, u64, Files); 6] = [
+const BUDGETS: [(&str, u64, Files); 7] = [
     ("the page's first view", 400_000, opens_the_page),
     ("the rest of the page", 580_000, |name| name == "quorumscope_web.rest.wasm"),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
+    ("a cluster's story", 600_000, shows_a_story),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 250_000, runs_a_figure),
     ("the rest of a figure", 470_000, |name| name == "quorum-scope.rest.wasm"),
@@ -24,7 +25,11 @@ const BUDGETS: [(&str, u64, Files); 6] = [
 /// A new file counts here unless it belongs to something else.
 fn opens_the_page(name: &str) -> bool {
     let others = ["quorumscope_web.rest.", crate::page::TRACES, "quorum-scope.", "embed.", "snippet"];
-    !others.iter().any(|other| name.starts_with(other))
+    !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name)
+}
+
+fn shows_a_story(name: &str) -> bool {
+    name.starts_with("story") || name.starts_with(crate::page::STORY)
 }
 
 fn runs_a_figure(name: &str) -> bool {

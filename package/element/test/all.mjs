@@ -1,7 +1,8 @@
-// The element's browser tests, in one process so that they share a browser: `./test element`.
+// The browser tests of the element and of story.html, in one process so that they share a browser: `./test element`.
 
 import "./playing.mjs";
 import "./hosts.mjs";
 import "./loading.mjs";
 import "./sharing.mjs";
 import "./frameworks.mjs";
+import "./story.mjs";

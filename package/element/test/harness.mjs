@@ -32,14 +32,14 @@ export function launch() {
   });
 }
 
-/** Serves a folder on loopback. `files` maps further paths to their content. */
-export async function serve(folder) {
+/** Serves a folder on loopback. `files` maps further paths to their content, and `headersOf` a path to headers. */
+export async function serve(folder, headersOf = () => ({})) {
   const files = new Map([["/favicon.ico", ""]]);
   const server = createServer(async (request, response) => {
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "/index.html");
     const body = files.get(path) ?? (await readFile(join(folder, path)).catch(() => null));
     const type = TYPES[extname(path)] ?? "application/octet-stream";
-    response.writeHead(body === null ? 404 : 200, { "Content-Type": type }).end(body);
+    response.writeHead(body === null ? 404 : 200, { "Content-Type": type, ...headersOf(path) }).end(body);
   });
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
   const close = () => server.close().closeAllConnections();
@@ -54,6 +54,14 @@ export async function newTab(browser, options) {
   page.on("pageerror", (error) => page.messages.push(error.stack ?? error.message));
   page.on("request", (request) => page.fetched.push(new URL(request.url()).pathname));
   return page;
+}
+
+/** Drops files or folders of the disk on a page, as a file manager does. */
+export async function drop(page, files) {
+  const devtools = await page.context().newCDPSession(page);
+  for (const type of ["dragEnter", "dragOver", "drop"]) {
+    await devtools.send("Input.dispatchDragEvent", { type, x: 200, y: 200, data: { items: [], files, dragOperationsMask: 1 } });
+  }
 }
 
 /** Lists what axe-core finds, one line for each element. */

@@ -57,13 +57,13 @@ pub fn lesson(props: &Props) -> Html {
     html! { <>{ about }<OwnRun on={props.on.clone()} />{ open_file(props) }</> }
 }
 
-/// Opens a trace; it may as well be dropped anywhere.
+/// Opens a trace; it may as well be dropped anywhere. `static/start.js` sends other files to `story.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();
     let chosen =
         Callback::from(move |event: Event| js::files::chosen(&event).into_iter().for_each(|file| files.emit(file)));
     html! {
-        <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".qs-trace,.jsonl,.ndjson,.json,.txt" data-testid="open-file" onchange={chosen} /></label>
+        <label class="open-file">{ words::OPEN_FILE }<input type="file" multiple=true data-testid="open-file" onchange={chosen} /></label>
     }
 }
 

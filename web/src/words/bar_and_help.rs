@@ -183,6 +183,7 @@ pub mod help {
         "Every picture, panel and mark shows one instant of one recorded run. Move the cursor and all of them follow.";
     /// The link to the documentation site.
     pub const DOCS: &str = "Read the documentation";
+    pub const STORY: &str = "Open your cluster's logs";
     /// Key and what it does.
     pub const KEYS: [(&str, &str); 27] = [
         ("Space", "play, pause"),

@@ -57,7 +57,7 @@ pub mod lesson {
     }
 
     /// Opens a file.
-    pub const OPEN_FILE: &str = "Open a trace file, or drop it here";
+    pub const OPEN_FILE: &str = "Open or drop a trace, or your cluster's logs";
     /// Runs the scenario of a file.
     pub const RUN_AGAIN: &str = "Run its scenario again";
 

@@ -1,0 +1,197 @@
+// story.html, with the samples of tests/samples and under the relay's content security policy.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after } from "node:test";
+import { DIST, ROOT, axe, drop, serve } from "./harness.mjs";
+import { inTab } from "./pages.mjs";
+
+const WIDE = { viewport: { width: 1440, height: 900 } };
+const sample = (name) => join(ROOT, "tests/samples", name);
+const LOGS = [1, 2, 3].map((member) => sample(`hashicorp-raft-${member}.log`));
+/** From tests/samples/README.md. */
+const LEADERS = ["term 2 n1", "term 3 n2", "term 4 n1", "term 5 n2", "term 6 n1", "term 7 n2"];
+
+const relay = readFileSync(join(ROOT, "relay/src/page.rs"), "utf8");
+const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{own\}|\\\n\s*/g, "");
+const site = await serve(DIST, (path) => ({
+  ...(path.startsWith("/story") && { "Content-Security-Policy": POLICY }),
+  ...(path === "/live.json" && { "x-story-live": "1" }),
+}));
+const scratch = mkdtempSync(join(tmpdir(), "quorumscope-story-"));
+after(() => (site.close(), rmSync(scratch, { recursive: true })));
+
+function file(name, content) {
+  writeFileSync(join(scratch, name), content);
+  return join(scratch, name);
+}
+
+async function open(page, files) {
+  await page.goto(`${site.url}/story.html`);
+  await page.getByTestId("example").waitFor();
+  if (!files) return;
+  await drop(page, files);
+  await page.getByTestId("lanes").waitFor();
+}
+
+async function leaders(page) {
+  await page.getByTestId("leaders").waitFor();
+  const heads = page.getByTestId("leaders").locator(".head");
+  return heads.evaluateAll((all) => all.map(({ children: [term, name] }) => `${term.textContent} ${name.textContent}`));
+}
+
+const cursor = (page) => page.getByTestId("cursor").textContent();
+const ruler = (page) => page.locator(".ruler text").allTextContents();
+
+async function saved(page, button) {
+  const [download] = await Promise.all([page.waitForEvent("download"), page.getByTestId(button).click()]);
+  return readFileSync(await download.path(), "utf8");
+}
+
+inTab("dropped logs show their leaders and the proving lines, and no request leaves", async (page) => {
+  const requests = [];
+  page.context().on("request", (request) => requests.push(`${request.method()} ${request.url()}`));
+  await open(page, LOGS);
+  assert.deepEqual(await leaders(page), LEADERS);
+  const whole = await ruler(page);
+  await page.getByRole("button", { name: /^term 3 n2/ }).click();
+  assert.notDeepEqual(await ruler(page), whole);
+  const quotes = await page.locator(".proof .quotes li").allTextContents();
+  assert.ok(quotes.length > 1);
+  for (const quote of quotes) {
+    const [, name, number, text] = /^(.+?\.log):(\d+)(2026.{60})/.exec(quote);
+    assert.ok(readFileSync(sample(name), "utf8").split("\n")[number - 1].startsWith(text), quote);
+  }
+  const own = new RegExp(`^GET ${site.url}/(story|style|quorumscope_story)[\\w.-]+$`);
+  assert.deepEqual(requests.filter((request) => !own.test(request)), []);
+}, WIDE);
+
+inTab("keys, the wheel and a drag move through a story", async (page) => {
+  await open(page, LOGS);
+  const whole = await ruler(page);
+  await page.keyboard.press("End");
+  const end = await cursor(page);
+  assert.match(end, /^23:29:[45]/);
+  await page.keyboard.press("ArrowLeft");
+  assert.ok((await cursor(page)) < end);
+  for (const key of ["Home", "]", "]"]) await page.keyboard.press(key);
+  assert.match(await page.locator(".finding.selected .head").textContent(), /^term 3n2/);
+  const selected = await cursor(page);
+  await page.keyboard.press("Space");
+  await page.getByTestId("cursor").filter({ hasNotText: selected }).waitFor();
+  await page.keyboard.press("Space");
+  await page.getByRole("button", { name: "Play" }).waitFor();
+  await page.keyboard.press("0");
+  assert.deepEqual(await ruler(page), whole);
+
+  const { x, y, width } = await page.getByTestId("lanes").boundingBox();
+  await page.mouse.move(x + width / 2, y + 50);
+  await page.mouse.wheel(0, -600);
+  await page.locator(".ruler text", { hasText: whole[0] }).waitFor({ state: "detached" });
+  const [zoomed, at] = [await ruler(page), await cursor(page)];
+  await page.mouse.down();
+  await page.mouse.move(x + width / 4, y + 50, { steps: 2 });
+  await page.mouse.up();
+  assert.ok((await ruler(page))[0] > zoomed[0]);
+  assert.equal(await cursor(page), at);
+}, WIDE);
+
+inTab("a bad file gets a sentence, and the rest is still shown", async (page) => {
+  const binary = file("core.bin", Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 0, 0, 255, 254]));
+  await open(page);
+  await drop(page, [binary]);
+  await page.getByTestId("notice").getByText("core.bin").waitFor();
+  await drop(page, [file("run.qs-trace", '{"quorumscope_trace":2}\n')]);
+  assert.equal(await page.getByTestId("notice").getByRole("link").getAttribute("href"), "index.html");
+  await drop(page, [binary, ...LOGS]);
+  assert.deepEqual(await leaders(page), LEADERS);
+  assert.match(await page.getByTestId("problems").textContent(), /core\.bin/);
+  await page.goto(`${site.url}/story.html#//example.com/story.json`);
+  await page.getByTestId("notice").getByText("its own server only").waitFor();
+}, WIDE);
+
+inTab("a history opens on its violation, with the operations outlined", async (page) => {
+  await open(page, [sample("porcupine-data.json")]);
+  assert.match(await page.locator(".finding.broken.selected").textContent(), /linearizab/i);
+  assert.ok((await page.getByTestId("lanes").locator(".outline").count()) > 0);
+  assert.deepEqual(await axe(page), []);
+  await open(page, [sample("jepsen-etcd-register.edn")]);
+  assert.match(await page.locator(".finding.holds").first().textContent(), /linearizab/i);
+  assert.equal(await page.locator(".outline").count(), 0);
+}, WIDE);
+
+inTab("a counterexample goes state by state, with the changed variables marked", async (page) => {
+  await open(page, [sample("tlc-two-leaders.json")]);
+  assert.equal(await page.locator(".changed").count(), 0);
+  const states = new Set([await page.getByTestId("state").textContent()]);
+  for (let step = 1; step < 7; step++) {
+    await page.keyboard.press("ArrowRight");
+    assert.ok((await page.locator(".changed").count()) > 0);
+    states.add(await page.getByTestId("state").textContent());
+  }
+  assert.equal(states.size, 7);
+  assert.equal((await page.getByTestId("state").locator("dd").allTextContents()).join().match(/leader/gi).length, 2);
+  const last = await cursor(page);
+  await page.keyboard.press("ArrowLeft");
+  await page.getByRole("button", { name: "Play" }).click();
+  await page.getByTestId("cursor").getByText(last).waitFor();
+  assert.deepEqual(await axe(page), []);
+}, WIDE);
+
+inTab("a saved story opens from the server, and a live one keeps the view while it grows", async (page) => {
+  await open(page, LOGS);
+  assert.match(await saved(page, "save-report"), /hashicorp-raft-1\.log/);
+  const text = await saved(page, "save-story");
+  const story = JSON.parse(text);
+  site.files.set("/live.json", JSON.stringify({ ...story, leaders: story.leaders.slice(0, 3) }));
+  await page.goto(`${site.url}/story.html#live.json`);
+  await page.getByTestId("live").waitFor();
+  assert.deepEqual(await leaders(page), LEADERS.slice(0, 3));
+  await page.getByRole("button", { name: /^term 3 n2/ }).click();
+  const view = [await cursor(page), await ruler(page)];
+  site.files.set("/live.json", text);
+  await page.getByRole("button", { name: /^term 7 n2/ }).waitFor();
+  assert.deepEqual([await cursor(page), await ruler(page)], view);
+  site.files.set("/still.json", text);
+  await page.goto(`${site.url}/story.html#still.json`);
+  await page.getByTestId("live").waitFor({ state: "detached" });
+  assert.deepEqual(await leaders(page), LEADERS);
+}, WIDE);
+
+inTab("the laboratory hands over a folder of logs, keeps a trace, and continues a story", async (page) => {
+  LOGS.forEach((log, member) => cpSync(log, join(scratch, "cluster", `${member}`, "raft.log")));
+  await page.goto(`${site.url}/index.html`);
+  await page.getByTestId("share").waitFor();
+  await page.getByTestId("open-file").setInputFiles(file("run.jsonl", '{"quorumscope_trace":2}\n'));
+  await page.locator(".notice.bad", { hasText: "run.jsonl, line 1" }).waitFor();
+  await drop(page, [join(scratch, "cluster")]);
+  assert.deepEqual(await leaders(page), LEADERS);
+  await page.evaluate(async () => {
+    const { handed } = await import("./story-files.js");
+    while (await handed());
+  });
+
+  await page.getByRole("button", { name: /^term 4 n1/ }).click();
+  const [laboratory] = await Promise.all([page.context().waitForEvent("page"), page.getByTestId("continue").click()]);
+  await laboratory.locator(".ring .node").first().waitFor();
+  assert.equal(await laboratory.locator(".ring .node").count(), 3);
+  assert.equal(await laboratory.locator(".notice.bad").count(), 0);
+}, WIDE);
+
+inTab("the example passes axe in both themes, and fits a laptop, a projector and a phone", async (page) => {
+  await open(page);
+  assert.deepEqual(await axe(page), []);
+  await page.getByTestId("example").click();
+  await page.getByRole("button", { name: /^term 3 n2/ }).click();
+  for (const [width, height] of [[1440, 900], [853, 480], [390, 844]]) {
+    await page.setViewportSize({ width, height });
+    await page.getByRole("button", { name: "Switch between light and dark" }).click();
+    const sticksOut = (all) => all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML);
+    assert.deepEqual(await page.locator("button, .chooser, section").evaluateAll(sticksOut), []);
+    assert.deepEqual(await axe(page), []);
+  }
+  await page.reload();
+  await page.locator('[data-theme="dark"]').waitFor();
+}, { ...WIDE, colorScheme: "light", reducedMotion: "reduce" });

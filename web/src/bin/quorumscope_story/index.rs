@@ -1,0 +1,173 @@
+//! A story, with the lookups that the page needs at every move of the cursor.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::rc::Rc;
+
+use quorumscope_story::{At, Axis, LaneId, LineId, Span, SpanKind, Story, Value};
+
+/// Overlapping faults and operations of one lane get this many tracks. Further ones share the last.
+pub const MAX_TRACKS: u8 = 4;
+
+/// A shared index. Two are equal if they are the same one, so that a component compares its story at no cost.
+#[derive(Clone)]
+pub struct Index(Rc<Lookups>);
+
+impl PartialEq for Index {
+    fn eq(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Deref for Index {
+    type Target = Lookups;
+
+    fn deref(&self) -> &Lookups {
+        &self.0
+    }
+}
+
+pub struct Lookups {
+    pub story: Story,
+    /// The marks, the messages and the starts of spans, in order.
+    pub events: Vec<(At, Event)>,
+    /// The points at which a step of the cursor stops.
+    pub stops: Vec<At>,
+    /// What each lane holds.
+    pub lanes: Vec<Content>,
+    /// Each span's track in its lane; `None` for a role.
+    pub tracks: Vec<Option<u8>>,
+    /// The spans that quote a line of a violation.
+    pub violating: Vec<usize>,
+    /// The positions in `story.values` of each variable, by owner and name.
+    variables: BTreeMap<Option<LaneId>, BTreeMap<String, Vec<usize>>>,
+}
+
+/// A position in one of the story's lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Event {
+    Mark(usize),
+    Span(usize),
+    Arrow(usize),
+}
+
+/// What a lane holds.
+#[derive(Clone, Default)]
+pub struct Content {
+    pub has_roles: bool,
+    pub has_marks: bool,
+    /// The end of the last span on each track.
+    pub tracks: Vec<At>,
+    /// Its positions in `story.spans`.
+    spans: Vec<usize>,
+}
+
+pub fn is_role(kind: SpanKind) -> bool {
+    use SpanKind::{Candidate, Done, Down, Failed, Fault, Follower, Indefinite, Leader, PreCandidate, Unknown};
+    match kind {
+        Follower | PreCandidate | Candidate | Leader | Down | Unknown => true,
+        Fault | Done | Failed | Indefinite => false,
+    }
+}
+
+impl Content {
+    /// Adds a span, and returns its track.
+    fn place(&mut self, position: usize, span: &Span) -> Option<u8> {
+        self.spans.push(position);
+        if is_role(span.kind) {
+            self.has_roles = true;
+            return None;
+        }
+        let free = self.tracks.iter().position(|end| *end <= span.from).unwrap_or(self.tracks.len());
+        let track = free.min(usize::from(MAX_TRACKS) - 1);
+        match self.tracks.get_mut(track) {
+            Some(end) => *end = span.until.max(*end),
+            None => self.tracks.push(span.until),
+        }
+        Some(track as u8)
+    }
+}
+
+impl Index {
+    pub fn new(story: Story) -> Self {
+        let mut lanes = vec![Content::default(); story.lanes.len()];
+        let place = |(position, span): (usize, &Span)| lanes.get_mut(span.lane.0 as usize)?.place(position, span);
+        let tracks = story.spans.iter().enumerate().map(place).collect();
+        for lane in story.marks.iter().filter_map(|mark| mark.lane) {
+            lanes.get_mut(lane.0 as usize).into_iter().for_each(|content| content.has_marks = true);
+        }
+
+        let mut events: Vec<_> = story.marks.iter().enumerate().map(|(n, mark)| (mark.at, Event::Mark(n))).collect();
+        let lasting = story.spans.iter().enumerate().filter(|(_, span)| !is_role(span.kind));
+        events.extend(lasting.map(|(n, span)| (span.from, Event::Span(n))));
+        events.extend(story.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
+        events.sort();
+
+        let mut stops = vec![story.begin, story.end];
+        stops.extend(events.iter().map(|(at, _)| *at));
+        stops.extend(story.spans.iter().map(|span| span.from).chain(story.values.iter().map(|value| value.at)));
+        stops.sort();
+        stops.dedup();
+
+        let mut variables = BTreeMap::<_, BTreeMap<String, Vec<usize>>>::new();
+        for (position, value) in story.values.iter().enumerate() {
+            variables.entry(value.lane).or_default().entry(value.name.clone()).or_default().push(position);
+        }
+
+        let failed = story.checks.iter().filter(|check| check.holds == Some(false));
+        let mut lines: Vec<LineId> = failed.flat_map(|check| check.lines.iter().copied()).collect();
+        lines.sort();
+        let violates = |span: &Span| span.lines.iter().any(|line| lines.binary_search(line).is_ok());
+        let violating = story.spans.iter().enumerate().filter(|(_, span)| violates(span)).map(|(n, _)| n).collect();
+        Self(Rc::new(Lookups { story, events, stops, lanes, tracks, violating, variables }))
+    }
+}
+
+impl Lookups {
+    /// Whether the files told nothing at all.
+    pub fn is_empty(&self) -> bool {
+        self.story.lanes.is_empty() && self.story.values.is_empty() && self.story.marks.is_empty()
+    }
+
+    pub fn name(&self, lane: LaneId) -> &str {
+        self.story.lanes.get(lane.0 as usize).map_or("", |lane| &lane.name)
+    }
+
+    pub fn stop_after(&self, at: At) -> Option<At> {
+        self.stops.get(self.stops.partition_point(|stop| *stop <= at)).copied()
+    }
+
+    pub fn stop_before(&self, at: At) -> Option<At> {
+        self.stops.get(self.stops.partition_point(|stop| *stop < at).checked_sub(1)?).copied()
+    }
+
+    /// The stop nearest to a point if it is within `reach`, and else the point. Steps have nothing between them.
+    pub fn snap(&self, point: f64, reach: f64) -> At {
+        let at = (point.round() as At).min(self.story.end).max(self.story.begin);
+        let near = [self.stop_before(at), self.stop_after(at.saturating_sub(1))].into_iter().flatten();
+        let reaches = |stop: &At| self.story.axis == Axis::Step || stop.abs_diff(at) as f64 <= reach;
+        near.filter(reaches).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
+    }
+
+    /// The spans of a lane that hold at a point. The last ones still hold at the story's end.
+    pub fn spans_at(&self, lane: LaneId, at: At) -> Vec<&Span> {
+        let positions = self.lanes.get(lane.0 as usize).map_or(&[][..], |content| &content.spans);
+        let started = positions.iter().map(|n| &self.story.spans[*n]).take_while(|span| span.from <= at);
+        let holding = started
+            .filter(|span| at < span.until || (at == span.until && (at == self.story.end || !is_role(span.kind))));
+        let (roles, others): (Vec<_>, Vec<_>) = holding.partition(|span| is_role(span.kind));
+        roles.last().into_iter().chain(others.iter().take(MAX_TRACKS.into())).copied().collect()
+    }
+
+    /// The variables of a lane at a point, each with whether the last stop changed it.
+    pub fn values_at(&self, lane: Option<LaneId>, at: At) -> impl Iterator<Item = (&Value, bool)> {
+        let (values, stop) = (&self.story.values, self.stop_before(at.saturating_add(1)));
+        self.variables.get(&lane).into_iter().flat_map(BTreeMap::values).filter_map(move |positions| {
+            let (last, earlier) = positions[..positions.partition_point(|n| values[*n].at <= at)].split_last()?;
+            let now = &values[*last];
+            let before = earlier.iter().rev().map(|n| &values[*n]).find(|value| value.at < now.at);
+            let differs = before.map_or(now.at > self.story.begin, |before| before.value != now.value);
+            Some((now, Some(now.at) == stop && differs))
+        })
+    }
+}

@@ -1,0 +1,142 @@
+//! The boundary to `static/story-browser.js` and `static/story-worker.js`.
+//!
+//! A story crosses from the worker to the page as JSON, which the module reads and writes anyway.
+
+use quorumscope_import::Reader;
+use wasm_bindgen::prelude::*;
+use web_sys::{Element, Event};
+use yew::AppHandle;
+
+use crate::app::{App, Message};
+use crate::index::Index;
+use crate::model::{Action, Notice};
+use crate::words;
+
+#[wasm_bindgen(raw_module = "./story-browser.js")]
+extern "C" {
+    /// Reads the files of the field that an event is about, alone or with those that are shown.
+    #[wasm_bindgen(js_name = openChosen)]
+    pub fn open_chosen(event: &Event, add: bool);
+    #[wasm_bindgen(js_name = openExample)]
+    pub fn open_example();
+    /// Stops reading.
+    pub fn cancel();
+    #[wasm_bindgen(js_name = tickEvery)]
+    pub fn tick_every(period_ms: u32);
+    pub fn measure(element: &Element);
+    pub fn reveal();
+    pub fn save(name: &str, text: &str);
+    #[wasm_bindgen(js_name = openTab)]
+    pub fn open_tab(address: &str);
+    #[wasm_bindgen(js_name = switchTheme)]
+    pub fn switch_theme();
+}
+
+/// Files on their way into a story, in the worker.
+#[wasm_bindgen]
+#[derive(Default)]
+pub struct Reading(Reader);
+
+#[wasm_bindgen]
+impl Reading {
+    /// No file yet.
+    #[wasm_bindgen(constructor)]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Starts the next file.
+    pub fn begin_file(&mut self, name: &str) {
+        self.0.begin_file(name);
+    }
+
+    /// Reads the next chunk of that file.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.0.push(bytes);
+    }
+
+    /// The story as JSON.
+    pub fn finish(self) -> Result<Vec<u8>, JsError> {
+        Ok(serde_json::to_vec(&self.0.finish())?)
+    }
+}
+
+/// The running page.
+#[wasm_bindgen]
+pub struct Page(AppHandle<App>);
+
+/// Starts the page in place of an element's content.
+#[wasm_bindgen]
+pub fn start(root: Element) -> Page {
+    Page(yew::Renderer::<App>::with_root(root).render())
+}
+
+#[wasm_bindgen]
+impl Page {
+    fn act(&self, action: Action) {
+        self.0.send_message(Message::Act(action));
+    }
+
+    fn say(&self, text: String) {
+        self.act(Action::Say(Some(Notice::Problems(vec![text]))));
+    }
+
+    /// The worker has read `done` of `total` bytes.
+    pub fn progress(&self, done: f64, total: f64) {
+        self.act(Action::Say(Some(Notice::Reading { done, total })));
+    }
+
+    /// Shows a story, and tells whether it holds anything. An update keeps the user's view.
+    pub fn show(&self, json: &[u8], live: bool, update: bool) -> Result<bool, JsError> {
+        let index = Index::new(serde_json::from_slice(json)?);
+        let has_content = !index.is_empty();
+        self.act(Action::Show { index, live, update });
+        Ok(has_content)
+    }
+
+    /// A file is a trace for the laboratory.
+    pub fn trace(&self, name: String) {
+        self.act(Action::Say(Some(Notice::Trace(name))));
+    }
+
+    /// The user gave more files than the page reads.
+    pub fn too_many(&self, most: u32) {
+        self.say(words::too_many(most));
+    }
+
+    /// The browser could not read the files.
+    pub fn unreadable(&self, reason: &str) {
+        self.say(words::unreadable(reason));
+    }
+
+    /// The server did not deliver the story.
+    pub fn unreachable(&self, address: &str, reason: &str, live: bool) {
+        self.act(Action::Offline(if live { words::OFFLINE.into() } else { words::unreachable(address, reason) }));
+    }
+
+    /// The address names a file of another server.
+    pub fn foreign(&self) {
+        self.say(words::FOREIGN.into());
+    }
+
+    /// The laboratory could not hand its files over.
+    pub fn not_handed(&self) {
+        self.say(words::NOT_HANDED.into());
+    }
+
+    /// Acts on a key, and tells whether the page uses it.
+    pub fn key(&self, key: &str, shift: bool) -> bool {
+        let shows_story = self.0.get_component().is_some_and(|app| app.shows_story());
+        Action::of_key(key, shift).filter(|_| shows_story).map(|action| self.act(action)).is_some()
+    }
+
+    /// The timer of the playing cursor has fired.
+    pub fn tick(&self) {
+        self.act(Action::Tick);
+    }
+
+    /// The picture has a new width.
+    pub fn resize(&self, width: f64) {
+        self.act(Action::Resize(width));
+    }
+}

@@ -1,0 +1,25 @@
+//! `story.html`: shows what the logs, traces and histories of other systems tell.
+//!
+//! The module serves two ends. In a worker it reads files into a story; in the window it shows one. Read `model` next
+//! for the state, `scene` for the geometry, and `parts` for the markup.
+
+mod app;
+#[path = "../../parts/icons.rs"]
+#[allow(dead_code, reason = "the laboratory uses the other icons")]
+mod icons;
+mod index;
+mod js;
+mod model;
+mod parts;
+mod scene;
+#[cfg(test)]
+mod tests;
+mod window;
+mod words;
+
+/// Faster and smaller than the default allocator.
+#[cfg(target_family = "wasm")]
+#[global_allocator]
+static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
+
+fn main() {}

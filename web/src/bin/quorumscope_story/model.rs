@@ -1,0 +1,371 @@
+//! The page's state, and the one function that changes it.
+
+use quorumscope_story::{At, Axis, Story};
+
+use crate::index::Index;
+use crate::window::{Scale, Window};
+use crate::words;
+
+/// A playing cursor moves this often.
+const FRAME_MS: u32 = 40;
+/// It crosses the window in this many frames, so zooming in slows it down.
+const FRAMES_PER_WINDOW: f64 = 300.0;
+/// A story without a clock shows each step this long.
+const STEP_MS: u32 = 900;
+/// A click this near to an event means that event. A pointer that moves further drags.
+const REACH_PX: f64 = 5.0;
+/// A selected change of leader shows at least this much before and after it: a few election timeouts.
+const CONTEXT_US: f64 = 3e6;
+/// The same in steps.
+const CONTEXT_STEPS: f64 = 12.0;
+
+#[derive(Default)]
+pub struct Model {
+    pub view: Option<View>,
+    pub notice: Option<Notice>,
+}
+
+/// What the banner says.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Notice {
+    /// Bytes; `total` is 0 if it is unknown.
+    Reading {
+        done: f64,
+        total: f64,
+    },
+    Problems(Vec<String>),
+    /// The server does not answer.
+    Offline(String),
+    /// The file of this name belongs in the laboratory.
+    Trace(String),
+}
+
+/// A story and the user's place in it.
+#[derive(Clone, PartialEq)]
+pub struct View {
+    pub index: Index,
+    pub live: bool,
+    pub window: Window,
+    pub cursor: At,
+    pub playing: bool,
+    pub selected: Option<Finding>,
+    /// The picture's width in pixels.
+    pub width: f64,
+    /// The pointers that are down.
+    pointers: Vec<Pointer>,
+}
+
+/// A position in the story's leaders or checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    Leader(usize),
+    Check(usize),
+}
+
+/// What a pointer went down on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Surface {
+    Lanes,
+    Ruler,
+    Overview,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct Pointer {
+    id: i32,
+    surface: Surface,
+    x: f64,
+    drags: bool,
+}
+
+#[derive(Clone)]
+pub enum Action {
+    Say(Option<Notice>),
+    Offline(String),
+    Show {
+        index: Index,
+        live: bool,
+        update: bool,
+    },
+    Resize(f64),
+    Select(Finding),
+    NextLeader,
+    PreviousLeader,
+    Seek(At),
+    Forward,
+    Back,
+    TogglePlay,
+    Tick,
+    /// Multiplies the window's length, around a pixel or else around the cursor.
+    Zoom(f64, Option<f64>),
+    /// Moves the window by pixels.
+    Pan(f64),
+    Fit,
+    Press {
+        id: i32,
+        surface: Surface,
+        x: f64,
+    },
+    Move {
+        id: i32,
+        x: f64,
+    },
+    /// A pointer that the browser has cancelled does not click.
+    Release {
+        id: i32,
+        clicks: bool,
+    },
+}
+
+impl Action {
+    pub const ZOOM_IN: Self = Self::Zoom(0.5, None);
+    pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
+
+    /// What a key does. `words::KEYS` lists them.
+    pub fn of_key(key: &str, shift: bool) -> Option<Self> {
+        Some(match key {
+            "ArrowLeft" if shift => Self::Pan(-100.0),
+            "ArrowRight" if shift => Self::Pan(100.0),
+            "ArrowLeft" => Self::Back,
+            "ArrowRight" => Self::Forward,
+            "Home" => Self::Seek(At::MIN),
+            "End" => Self::Seek(At::MAX),
+            " " => Self::TogglePlay,
+            "+" | "=" => Self::ZOOM_IN,
+            "-" => Self::ZOOM_OUT,
+            "0" => Self::Fit,
+            "]" => Self::NextLeader,
+            "[" => Self::PreviousLeader,
+            _ => return None,
+        })
+    }
+}
+
+impl Model {
+    pub fn apply(&mut self, action: Action) {
+        match action {
+            Action::Say(notice) => self.notice = notice,
+            Action::Offline(text) => self.notice = Some(Notice::Offline(text)),
+            Action::Show { index, .. } if index.is_empty() => {
+                let problems = &index.story.problems;
+                let problems = if problems.is_empty() { vec![words::NOTHING.into()] } else { problems.clone() };
+                self.notice = Some(Notice::Problems(problems));
+            }
+            Action::Show { index, live, update } => match &mut self.view {
+                Some(view) if update => {
+                    view.update(index, live);
+                    self.notice.take_if(|notice| !matches!(notice, Notice::Trace(_)));
+                }
+                view => {
+                    *view = Some(View::new(index, live, view.as_ref().map_or(800.0, |old| old.width)));
+                    self.notice = None;
+                }
+            },
+            other => self.view.iter_mut().for_each(|view| view.apply(&other)),
+        }
+    }
+}
+
+impl View {
+    /// Opens on the first violation, or else on the whole story. A counterexample opens on its first state.
+    fn new(index: Index, live: bool, width: f64) -> Self {
+        let story = &index.story;
+        let cursor = if live { story.end } else { story.leaders.first().map_or(story.begin, |first| first.from) };
+        let violation = story.checks.iter().position(|check| check.holds == Some(false));
+        let violation = violation.filter(|_| !live && (story.axis != Axis::Step || !index.violating.is_empty()));
+        let window = Window::whole(story);
+        let mut view = Self { index, live, window, cursor, playing: false, selected: None, width, pointers: vec![] };
+        violation.into_iter().for_each(|check| view.select(Finding::Check(check)));
+        view
+    }
+
+    /// Takes a later version of the story. What was at its end stays at its end; the rest stays where it is.
+    fn update(&mut self, index: Index, live: bool) {
+        let (old, new) = (&self.index.story, &index.story);
+        if self.window == Window::whole(old) {
+            self.window = Window::whole(new);
+        } else if self.cursor == old.end && self.window.contains(old.end) {
+            self.window = self.window.shifted(new.end as f64 - old.end as f64);
+        }
+        self.window = self.window.within(new);
+        self.cursor = if self.cursor == old.end { new.end } else { self.cursor.min(new.end).max(new.begin) };
+        // A long watch forgets its oldest leaders, so positions change.
+        self.selected = self.selected.and_then(|finding| match finding {
+            Finding::Leader(n) => {
+                let from = old.leaders.get(n)?.from;
+                new.leaders.iter().position(|leader| leader.from == from).map(Finding::Leader)
+            }
+            Finding::Check(n) => new.checks.get(n).map(|_| finding),
+        });
+        (self.index, self.live) = (index, live);
+    }
+
+    pub fn story(&self) -> &Story {
+        &self.index.story
+    }
+
+    pub fn scale(&self) -> Scale {
+        Scale::new(self.window, self.width)
+    }
+
+    pub fn overview(&self) -> Scale {
+        Scale::new(Window::whole(self.story()), self.width)
+    }
+
+    /// The period of [`Action::Tick`]; 0 while the cursor rests.
+    pub fn tick_ms(&self) -> u32 {
+        match (self.playing, self.story().axis) {
+            (false, _) => 0,
+            (true, Axis::Step) => STEP_MS,
+            (true, Axis::Wall | Axis::Elapsed) => FRAME_MS,
+        }
+    }
+
+    fn apply(&mut self, action: &Action) {
+        match *action {
+            Action::Say(_) | Action::Offline(_) | Action::Show { .. } => {}
+            Action::Resize(width) => self.width = width,
+            Action::Select(finding) => self.select(finding),
+            Action::NextLeader => self.select_neighbour(true),
+            Action::PreviousLeader => self.select_neighbour(false),
+            Action::Seek(at) => self.rest_at(at),
+            Action::Forward => self.rest_at(self.index.stop_after(self.cursor).unwrap_or(self.cursor)),
+            Action::Back => self.rest_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
+            Action::TogglePlay => {
+                self.playing = !self.playing;
+                if self.playing && self.cursor >= self.story().end {
+                    self.seek(At::MIN);
+                }
+            }
+            Action::Tick => self.tick(),
+            Action::Zoom(factor, x) => self.zoom(factor, x),
+            Action::Pan(pixels) => self.look(self.window.shifted(pixels * self.scale().per_pixel())),
+            Action::Fit => self.window = Window::whole(self.story()),
+            Action::Press { id, surface, x } => {
+                self.pointers.retain(|other| other.id != id && other.surface == surface);
+                self.pointers.push(Pointer { id, surface, x, drags: false });
+                if surface != Surface::Lanes {
+                    self.point(surface, x);
+                }
+            }
+            Action::Move { id, x } => self.drag(id, x),
+            Action::Release { id, clicks } => {
+                let Some(position) = self.pointers.iter().position(|pointer| pointer.id == id) else { return };
+                let Pointer { surface, x, drags, .. } = self.pointers.remove(position);
+                if clicks && !drags && surface == Surface::Lanes {
+                    self.point(surface, x);
+                }
+            }
+        }
+    }
+
+    fn look(&mut self, window: Window) {
+        self.window = window.within(self.story());
+    }
+
+    /// Moves the cursor, and the window if the cursor leaves it.
+    fn seek(&mut self, at: At) {
+        self.cursor = at.min(self.story().end).max(self.story().begin);
+        if !self.window.contains(self.cursor) {
+            self.look(self.window.centred(self.cursor as f64));
+        }
+    }
+
+    fn rest_at(&mut self, at: At) {
+        self.playing = false;
+        self.seek(at);
+    }
+
+    fn tick(&mut self) {
+        if !self.playing {
+            return;
+        }
+        self.seek(match self.story().axis {
+            Axis::Step => self.index.stop_after(self.cursor).unwrap_or(At::MAX),
+            Axis::Wall | Axis::Elapsed => {
+                self.cursor.saturating_add((self.window.length() / FRAMES_PER_WINDOW).ceil() as At)
+            }
+        });
+        self.playing = self.cursor < self.story().end;
+    }
+
+    fn zoom(&mut self, factor: f64, x: Option<f64>) {
+        let anchor = match x {
+            Some(x) => self.scale().at(x.max(self.scale().left)),
+            None if self.window.contains(self.cursor) => self.cursor as f64,
+            None => self.window.from + self.window.length() / 2.0,
+        };
+        self.look(self.window.zoomed(factor, anchor, self.story().axis));
+    }
+
+    fn point(&mut self, surface: Surface, x: f64) {
+        let scale = if surface == Surface::Overview { self.overview() } else { self.scale() };
+        let at = self.index.snap(scale.at(x.max(scale.left).min(scale.right)), REACH_PX * scale.per_pixel());
+        if surface == Surface::Overview {
+            self.look(self.window.centred(at as f64));
+        }
+        self.rest_at(at);
+    }
+
+    /// One pointer on the lanes pans, and two pinch. Elsewhere a pointer scrubs.
+    fn drag(&mut self, id: i32, x: f64) {
+        let Some(pointer) = self.pointers.iter().find(|pointer| pointer.id == id).copied() else { return };
+        let other = self.pointers.iter().find(|other| other.id != id).map(|other| other.x);
+        match (pointer.surface, other) {
+            (Surface::Ruler | Surface::Overview, _) => self.point(pointer.surface, x),
+            (Surface::Lanes, Some(other)) => {
+                let distance = |x: f64| (x - other).abs().max(REACH_PX);
+                self.zoom(distance(pointer.x) / distance(x), Some(other));
+            }
+            (Surface::Lanes, None) if pointer.drags || (x - pointer.x).abs() > REACH_PX => {
+                self.apply(&Action::Pan(pointer.x - x));
+            }
+            (Surface::Lanes, None) => return,
+        }
+        for each in &mut self.pointers {
+            (each.x, each.drags) = (if each.id == id { x } else { each.x }, true);
+        }
+    }
+
+    fn select(&mut self, finding: Finding) {
+        self.selected = Some(finding);
+        let story = &self.index.story;
+        let (at, from, until, least) = match finding {
+            Finding::Leader(n) => {
+                let Some(leadership) = story.leaders.get(n) else { return };
+                let at = change(story, n);
+                let next = story.leaders.get(n + 1).filter(|_| leadership.until.is_some()).map_or(at, |next| next.from);
+                (at, at.min(next), at.max(next), CONTEXT_US)
+            }
+            Finding::Check(n) => {
+                let Some((check, at)) = story.checks.get(n).and_then(|check| Some((check, check.at?))) else { return };
+                let spans = self.index.violating.iter().map(|n| &story.spans[*n]);
+                let spans = spans.filter(|span| span.lines.iter().any(|line| check.lines.contains(line)));
+                let (from, until) =
+                    spans.fold((at, at), |(from, until), span| (from.min(span.from), until.max(span.until)));
+                (at, from, until, if from == until { CONTEXT_US } else { 0.0 })
+            }
+        };
+        let least = if story.axis == Axis::Step { CONTEXT_STEPS } else { least };
+        let context = least.max((until as f64 - from as f64) / 2.0);
+        self.look(Window { from: from as f64 - context, until: until as f64 + context });
+        self.rest_at(at);
+    }
+
+    fn select_neighbour(&mut self, forward: bool) {
+        let story = self.story();
+        let mut all = 0..story.leaders.len();
+        let found = match (self.selected, forward) {
+            (Some(Finding::Leader(n)), true) if change(story, n) == self.cursor => all.nth(n + 1),
+            (Some(Finding::Leader(n)), false) if change(story, n) == self.cursor => n.checked_sub(1),
+            (_, true) => all.find(|n| change(story, *n) > self.cursor),
+            (_, false) => all.rfind(|n| change(story, *n) < self.cursor),
+        };
+        found.into_iter().for_each(|n| self.select(Finding::Leader(n)));
+    }
+}
+
+/// When a leadership ended, or when it began if it has not ended.
+fn change(story: &Story, leader: usize) -> At {
+    story.leaders.get(leader).map_or(story.end, |leadership| leadership.until.unwrap_or(leadership.from))
+}

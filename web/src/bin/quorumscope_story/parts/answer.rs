@@ -1,0 +1,166 @@
+//! The answer: violations, leaders with the cause of each change, checks, and the limits of the input.
+
+use std::collections::BTreeMap;
+
+use quorumscope_story::{Check, Leadership, LineId, Story};
+use yew::prelude::*;
+
+use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
+use crate::index::Index;
+use crate::model::{Action, Finding};
+use crate::words;
+
+/// The leaders on one page of the list.
+const PAGE: usize = 50;
+
+#[derive(PartialEq, Properties)]
+pub struct Props {
+    pub index: Index,
+    pub selected: Option<Finding>,
+    pub on: On,
+}
+
+#[function_component]
+pub fn Answer(props: &Props) -> Html {
+    let story = &props.index.story;
+    let clocks: Vec<_> = story.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
+    html! {
+        <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
+            <h2>{ words::headline(story) }</h2>
+            <p class="quiet">{ words::extent(story) }</p>
+            { sentences(words::PROBLEMS, "problems", &story.problems) }
+            { checks(props, words::VIOLATIONS, true) }
+            { leaders(props) }
+            { checks(props, words::CHECKS, false) }
+            { sentences(words::MISSING, "missing", &story.missing) }
+            { sentences(words::CLOCKS, "clocks", &clocks) }
+            <details>
+                <summary>{ words::files(story.files.len()) }</summary>
+                <ul class="sentences">{ listed(story.files.iter().map(Html::from)) }</ul>
+                { chooser(words::ADD_FILES.into(), Choice::More, "") }
+            </details>
+            <details>
+                <summary>{ words::KEYS_TITLE }</summary>
+                <dl class="shortcuts">{ for words::KEYS.iter().map(|(keys, what)| html! {
+                    <><dt>{ for keys.iter().map(|key| html! { <kbd>{ *key }</kbd> }) }</dt><dd>{ *what }</dd></>
+                }) }</dl>
+            </details>
+        </section>
+    }
+}
+
+fn sentences(title: &'static str, name: &'static str, sentences: &[String]) -> Html {
+    html! {
+        if !sentences.is_empty() {
+            <h3>{ title }</h3>
+            <ul class={classes!("sentences", name)} data-testid={name}>{ listed(sentences.iter().map(Html::from)) }</ul>
+        }
+    }
+}
+
+/// An entry that moves the picture to its finding, and then shows its proof.
+fn finding(props: &Props, which: Finding, class: &'static str, summary: Html, proof: impl Fn() -> Html) -> Html {
+    let selected = props.selected == Some(which);
+    html! {
+        <li class={classes!("finding", class, selected.then_some("selected"))}>
+            <button aria-expanded={selected.to_string()} onclick={emits(&props.on, Action::Select(which))}>{ summary }</button>
+            if selected { <div class="proof">{ proof() }</div> }
+        </li>
+    }
+}
+
+fn checks(props: &Props, title: &'static str, violated: bool) -> Html {
+    let story = &props.index.story;
+    let chosen = story.checks.iter().enumerate().filter(|(_, check)| (check.holds == Some(false)) == violated);
+    let entries: Vec<_> = chosen.clone().take(MAX_LISTED).map(|(n, one)| check(props, n, one)).collect();
+    let rest = chosen.count() - entries.len();
+    html! {
+        if !entries.is_empty() {
+            <h3>{ title }</h3>
+            <ul data-testid={if violated { "violations" } else { "checks" }}>
+                { for entries }
+                if rest > 0 { <li class="quiet">{ words::more(rest) }</li> }
+            </ul>
+        }
+    }
+}
+
+fn check(props: &Props, position: usize, check: &Check) -> Html {
+    let class = check.holds.map_or("open", |holds| if holds { "holds" } else { "broken" });
+    let summary = html! {
+        <><span class="head"><b>{ &check.name }</b><span class="quiet">{ words::verdict(check) }</span></span><span>{ &check.text }</span></>
+    };
+    if check.at.is_none() && check.lines.is_empty() {
+        return html! { <li class={classes!("finding", class)}><div>{ summary }</div></li> };
+    }
+    finding(props, Finding::Check(position), class, summary, || quotes(&props.index.story, &check.lines))
+}
+
+fn leaders(props: &Props) -> Html {
+    let all = &props.index.story.leaders;
+    let first = if let Some(Finding::Leader(n)) = props.selected { n / PAGE * PAGE } else { 0 };
+    let end = all.len().min(first + PAGE);
+    let turn = |label: &'static str, to: Option<usize>| {
+        html! {
+            <button disabled={to.is_none()} onclick={to.map(|n| emits(&props.on, Action::Select(Finding::Leader(n))))}>{ label }</button>
+        }
+    };
+    html! {
+        if !all.is_empty() {
+            <h3>{ words::LEADERS }</h3>
+            if all.len() > PAGE {
+                <p class="quiet">{ tally(all) }</p>
+                <div class="pages">
+                    { turn(words::EARLIER, first.checked_sub(PAGE)) }
+                    <span class="quiet">{ words::page(first + 1, end, all.len()) }</span>
+                    { turn(words::LATER, (end < all.len()).then_some(end)) }
+                </div>
+            }
+            <ol data-testid="leaders">{ for (first..end).map(|n| leader(props, n, &all[n])) }</ol>
+        }
+    }
+}
+
+/// How often each cause occurs, the most frequent first.
+fn tally(leaders: &[Leadership]) -> String {
+    let mut counts = BTreeMap::new();
+    for ending in leaders.iter().filter_map(|leader| leader.ending.as_ref()) {
+        *counts.entry(ending.cause).or_insert(0_usize) += 1;
+    }
+    let mut counts: Vec<_> = counts.into_iter().collect();
+    counts.sort_by_key(|(_, times)| usize::MAX - times);
+    words::tally(&counts)
+}
+
+fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
+    let (story, ending) = (&props.index.story, leadership.ending.as_ref());
+    let summary = html! {
+        <>
+            <span class="head">
+                if let Some(term) = leadership.term { <span class="chip" data-hue={hue(Some(term))}>{ words::term(term) }</span> }
+                <b>{ props.index.name(leadership.leader) }</b>
+                <span class="quiet">{ words::reign(story, leadership.from, leadership.until) }</span>
+            </span>
+            if let Some(ending) = ending {
+                <span><span class="cause">{ words::cause(ending) }</span>{ ": " }{ &ending.explanation }</span>
+            } else if leadership.until.is_none() {
+                <span>{ words::STILL_LEADS }</span>
+            }
+        </>
+    };
+    finding(props, Finding::Leader(position), "", summary, || {
+        html! {
+            <>
+                if let Some(ending) = ending {
+                    if !ending.next.is_empty() { <p><b>{ words::NEXT }</b>{ &ending.next }</p> }
+                    { proof(story, words::ENDING_LINES, &ending.lines) }
+                }
+                { proof(story, words::WINNING_LINES, &leadership.lines) }
+            </>
+        }
+    })
+}
+
+fn proof(story: &Story, title: &'static str, lines: &[LineId]) -> Html {
+    html! { if !lines.is_empty() { <h4>{ title }</h4>{ quotes(story, lines) } } }
+}

@@ -1,0 +1,170 @@
+//! The page's markup: the bar, the banner, the empty state, and what the other parts share.
+
+mod answer;
+mod now;
+mod picture;
+mod shapes;
+
+use quorumscope_core::types::Term;
+use quorumscope_story::{LaneKind, LineId, Story};
+use yew::prelude::*;
+
+use crate::app::Message;
+use crate::icons::{Icon, glyph};
+use crate::model::{Action, Model, Notice, View};
+use crate::{js, words};
+
+/// The most sentences or lines in one list. The saved report has them all.
+const MAX_LISTED: usize = 30;
+
+type On = Callback<Message>;
+
+pub fn page(model: &Model, on: &On) -> Html {
+    html! {
+        <>
+            { bar(model.view.as_ref(), on) }
+            <section aria-label={words::NOTICE} aria-live="polite">{ model.notice.as_ref().map(|notice| banner(notice, on)).unwrap_or_default() }</section>
+            if let Some(view) = &model.view {
+                <main class="told">
+                    <answer::Answer index={view.index.clone()} selected={view.selected} on={on.clone()} />
+                    <picture::Picture view={view.clone()} on={on.clone()} />
+                    { now::now(view, on) }
+                </main>
+            } else {
+                { welcome() }
+            }
+        </>
+    }
+}
+
+fn emits<E>(on: &On, message: impl Into<Message>) -> Callback<E> {
+    let (on, message) = (on.clone(), message.into());
+    Callback::from(move |_| on.emit(message.clone()))
+}
+
+/// The value of `data-hue` for a term, as in the laboratory.
+fn hue(term: Option<u64>) -> String {
+    quorumscope_figure::scene::ring::hue(Term(term.unwrap_or(0))).to_string()
+}
+
+fn bar(view: Option<&View>, on: &On) -> Html {
+    let label = |(short, long): (&'static str, &'static str)| {
+        html! {
+            <><span class="brief">{ short }</span><span class="long">{ long }</span></>
+        }
+    };
+    let save = |id: &'static str, text, message| {
+        html! {
+            <button data-testid={id} onclick={emits(on, message)}>{ label(text) }</button>
+        }
+    };
+    let has_cluster =
+        |story: &Story| !story.leaders.is_empty() && story.lanes.iter().any(|lane| lane.kind == LaneKind::Member);
+    html! {
+        <header class="bar">
+            <a class="brand" href="index.html" aria-label={words::TO_LABORATORY}>
+                <svg class="mark" viewBox="0 0 20 20" aria-hidden="true">
+                    <path class="quorum" d="M10 1.8A8.2 8.2 0 1 1 3.37 14.82" /><path class="rest" d="M2.21 12.54A8.2 8.2 0 0 1 7.47 2.2" /><circle cx="10" cy="10" r="2.7" />
+                </svg>
+                <span>{ words::NAME }</span>
+            </a>
+            <h1>{ words::TITLE }</h1>
+            if view.is_some_and(|view| view.live) { <span class="live" data-testid="live"><i></i>{ words::LIVE }</span> }
+            <div class="ends">
+                if let Some(view) = view {
+                    { chooser(label(words::OPEN), Choice::Files, "") }
+                    { save("save-report", words::SAVE_REPORT, Message::SaveReport) }
+                    { save("save-story", words::SAVE_STORY, Message::SaveStory) }
+                    if has_cluster(view.story()) {
+                        <button data-testid="continue" title={words::CONTINUE_HINT} onclick={emits(on, Message::Continue)}>{ label(words::CONTINUE) }</button>
+                    }
+                }
+                <button class="plain square" aria-label={words::THEME} title={words::THEME} onclick={|_| js::switch_theme()}>
+                    <span class="in-dark">{ glyph(Icon::Sun) }</span><span class="in-light">{ glyph(Icon::Moon) }</span>
+                </button>
+            </div>
+        </header>
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Choice {
+    Files,
+    Folder,
+    /// Files that join those of the story.
+    More,
+}
+
+fn chooser(label: Html, choice: Choice, class: &'static str) -> Html {
+    let chosen = move |event: Event| js::open_chosen(&event, choice == Choice::More);
+    html! {
+        <label class={classes!("chooser", class)}>{ label }
+            <input class="aloud" type="file" multiple=true webkitdirectory={choice == Choice::Folder} onchange={chosen} />
+        </label>
+    }
+}
+
+fn banner(notice: &Notice, on: &On) -> Html {
+    let text = match notice {
+        Notice::Reading { done, total } => {
+            let share = (*total > 0.0).then(|| (done / total).to_string());
+            return html! {
+                <div class="banner" data-testid="reading" aria-live="off">
+                    <span>{ words::reading(*done, *total) }</span>
+                    <progress aria-label={words::READING} value={share} />
+                    <button onclick={emits(on, Message::CancelReading)}>{ words::CANCEL }</button>
+                </div>
+            };
+        }
+        Notice::Problems(problems) => html! { <ul class="scrolls">{ listed(problems.iter().map(Html::from)) }</ul> },
+        Notice::Offline(text) => html! { <p>{ text }</p> },
+        Notice::Trace(name) => {
+            html! { <p>{ words::trace(name) }<a href="index.html">{ words::OPEN_IN_LABORATORY }</a></p> }
+        }
+    };
+    html! {
+        <div class="banner problem" data-testid="notice">{ text }
+            <button class="plain square small" aria-label={words::CLOSE} onclick={emits(on, Action::Say(None))}>{ glyph(Icon::Close) }</button>
+        </div>
+    }
+}
+
+fn welcome() -> Html {
+    html! {
+        <main class="welcome">
+            <h2>{ words::QUESTION }</h2>
+            <p>{ words::PROMISE }</p>
+            <div class="target">
+                <b>{ words::DROP }</b>
+                <div>
+                    { chooser(words::CHOOSE_FILES.into(), Choice::Files, "main") }
+                    { chooser(words::CHOOSE_FOLDER.into(), Choice::Folder, "") }
+                    <button data-testid="example" onclick={|_| js::open_example()}>{ words::EXAMPLE }</button>
+                </div>
+                <p class="quiet">{ words::PRIVATE }</p>
+            </div>
+            <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>
+        </main>
+    }
+}
+
+/// The first items of a list, and how many are left out.
+fn listed(items: impl ExactSizeIterator<Item = Html>) -> Html {
+    let rest = items.len().saturating_sub(MAX_LISTED);
+    html! {
+        <>
+            { for items.take(MAX_LISTED).map(|item| html! { <li>{ item }</li> }) }
+            if rest > 0 { <li>{ words::more(rest) }</li> }
+        </>
+    }
+}
+
+/// Lines of the input, each after its file and number.
+fn quotes(story: &Story, lines: &[LineId]) -> Html {
+    let quote = |id: &LineId| {
+        let line = story.lines.get(id.0 as usize)?;
+        let file = story.files.get(line.file as usize)?;
+        Some(html! { <><cite>{ format!("{file}:{}", line.number) }</cite>{ &line.text }</> })
+    };
+    html! { if !lines.is_empty() { <ul class="quotes">{ listed(lines.iter().map(|id| quote(id).unwrap_or_default())) }</ul> } }
+}

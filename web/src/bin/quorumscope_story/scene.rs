@@ -1,0 +1,403 @@
+//! Where the picture draws what. Shapes that share a few pixels merge, so any story gives a bounded picture.
+
+use quorumscope_story::{At, LaneId, LaneKind, MarkKind, Span, SpanKind};
+
+use crate::index::{Index, is_role};
+use crate::window::Scale;
+use crate::words;
+
+/// More lanes than fit on two screens. A history with more shows those that have something in the window.
+pub const MAX_LANES: usize = 40;
+/// The most bars, flags, arrows and outlines of a picture. A browser redraws that many within a frame or two.
+pub const MAX_SHAPES: usize = 1200;
+/// The narrowest bar.
+const BAR_PX: f64 = 2.0;
+/// The least distance between two flags.
+const FLAG_PX: f64 = 9.0;
+/// The width of a letter in a label, a little above the average.
+const LETTER_PX: f64 = 6.6;
+/// A shorter part of a label says nothing.
+const MIN_LETTERS: usize = 7;
+/// A sentence cut shorter than this is only clutter.
+const SENTENCE_PX: f64 = 220.0;
+const FLAGS_HEIGHT: f64 = 17.0;
+const TRACK_HEIGHT: f64 = 19.0;
+/// Up to this many lanes get tall rows in a wide picture.
+const FEW_LANES: usize = 5;
+
+/// What a row of the picture shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The causes of leader changes.
+    Changes,
+    /// Marks that belong to no lane.
+    System,
+    Lane(LaneId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Row {
+    pub owner: Owner,
+    /// The height of its name, its line and the ends of its arrows.
+    pub middle: f64,
+    flags: f64,
+    /// The height of its roles.
+    role: f64,
+    tracks: f64,
+}
+
+/// A span, or several that share their pixels.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Bar {
+    pub area: Area,
+    pub kind: SpanKind,
+    pub term: Option<u64>,
+    pub label: String,
+    pub title: String,
+    pub count: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Area {
+    pub left: f64,
+    pub right: f64,
+    pub top: f64,
+    pub height: f64,
+}
+
+/// A mark or a change of leader, or several that share their pixels.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Flag {
+    pub x: f64,
+    pub y: f64,
+    /// `None` for a change of leader.
+    pub kind: Option<MarkKind>,
+    /// It stands on its lane's line, so its label goes above.
+    pub on_line: bool,
+    pub label: String,
+    pub title: String,
+    pub count: usize,
+}
+
+/// A message.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Stroke {
+    pub from: (f64, f64),
+    pub to: (f64, f64),
+    pub received: bool,
+    pub title: String,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Scene {
+    pub height: f64,
+    pub rows: Vec<Row>,
+    /// How many lanes have no row.
+    pub hidden: usize,
+    pub bars: Vec<Bar>,
+    pub flags: Vec<Flag>,
+    pub strokes: Vec<Stroke>,
+    /// The spans of a violation.
+    pub outlines: Vec<Area>,
+}
+
+impl Scene {
+    pub fn new(index: &Index, scale: Scale) -> Self {
+        let lanes = shown_lanes(index, scale);
+        let (rows, height) = rows(index, &lanes, lanes.len() <= FEW_LANES && scale.right > 800.0);
+        let mut positions = vec![None; index.lanes.len()];
+        for (position, row) in rows.iter().enumerate() {
+            if let Owner::Lane(lane) = row.owner {
+                positions[lane.0 as usize] = Some(position);
+            }
+        }
+        let layout = Layout { index, scale, rows: &rows, positions };
+        let outlines = index.violating.iter().filter_map(|n| Some(layout.area(*n)?.1)).take(MAX_SHAPES).collect();
+        let (bars, flags, strokes) = (layout.bars(), layout.flags(), layout.strokes());
+        Self { height, hidden: index.lanes.len() - lanes.len(), bars, flags, strokes, outlines, rows }
+    }
+}
+
+/// The lanes that get a row: faults, then clients, then members.
+pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
+    let story = &index.story;
+    let kind = |lane: &LaneId| story.lanes[lane.0 as usize].kind;
+    let mut lanes: Vec<_> = (0..story.lanes.len() as u32).map(LaneId).collect();
+    if lanes.len() > MAX_LANES {
+        let mut weights = vec![0_u8; lanes.len()];
+        let all = story.spans.iter().map(|span| (span, 1)).chain(index.violating.iter().map(|n| (&story.spans[*n], 2)));
+        for (span, weight) in all.filter(|(span, _)| scale.window.overlaps(span.from, span.until)) {
+            weights.get_mut(span.lane.0 as usize).into_iter().for_each(|old| *old = weight);
+        }
+        lanes.retain(|lane| kind(lane) != LaneKind::Client || weights[lane.0 as usize] > 0);
+        lanes.sort_by_key(|lane| (weights[lane.0 as usize] < 2, kind(lane) == LaneKind::Client));
+        lanes.truncate(MAX_LANES);
+    }
+    lanes.sort_by_key(|lane| (kind(lane) != LaneKind::Faults, kind(lane) == LaneKind::Member, *lane));
+    lanes
+}
+
+/// The rows and their total height.
+fn rows(index: &Index, lanes: &[LaneId], tall: bool) -> (Vec<Row>, f64) {
+    let (role_height, gap) = if tall { (32.0, 14.0) } else { (24.0, 6.0) };
+    let story = &index.story;
+    let changes = story.leaders.iter().any(|leadership| leadership.ending.is_some()).then_some(Owner::Changes);
+    let system = story.marks.iter().any(|mark| mark.lane.is_none()).then_some(Owner::System);
+    let mut top = gap / 2.0;
+    let owners = changes.into_iter().chain(system).chain(lanes.iter().map(|lane| Owner::Lane(*lane)));
+    let rows = owners.map(|owner| {
+        let (has_roles, has_marks, tracks) = match owner {
+            Owner::Lane(lane) => {
+                let content = &index.lanes[lane.0 as usize];
+                (content.has_roles, content.has_marks, content.tracks.len() as f64)
+            }
+            Owner::Changes | Owner::System => (false, false, 0.0),
+        };
+        let (role, is_bare) = (if has_roles { role_height } else { 0.0 }, !has_roles && tracks == 0.0);
+        // On a bare lane the flags stand on the line, and their labels above it.
+        let body = top + if has_marks && !is_bare { FLAGS_HEIGHT } else { 0.0 };
+        let first = if is_bare {
+            2.0 * FLAGS_HEIGHT
+        } else if has_roles {
+            role_height
+        } else {
+            TRACK_HEIGHT
+        };
+        let middle = body + first / 2.0;
+        let row = Row { owner, middle, role, flags: if is_bare { middle } else { body - 8.0 }, tracks: body + role };
+        top = body + first.max(role + tracks * TRACK_HEIGHT) + if owner == Owner::Changes { -6.0 } else { gap };
+        row
+    });
+    (rows.collect(), top)
+}
+
+struct Layout<'a> {
+    index: &'a Index,
+    scale: Scale,
+    rows: &'a [Row],
+    /// Each lane's position in `rows`.
+    positions: Vec<Option<usize>>,
+}
+
+impl Layout<'_> {
+    fn row(&self, lane: LaneId) -> Option<(usize, &Row)> {
+        let position = (*self.positions.get(lane.0 as usize)?)?;
+        Some((position, &self.rows[position]))
+    }
+
+    /// The narrowest width at which `lines` full lines of shapes stay within the bound.
+    fn grain(&self, lines: usize, least: f64) -> f64 {
+        least.max((self.scale.right - self.scale.left) / (MAX_SHAPES / lines.max(1) - 1) as f64)
+    }
+
+    /// A span's row and place, if it is in the picture.
+    fn area(&self, position: usize) -> Option<(usize, Area)> {
+        let span = &self.index.story.spans[position];
+        let (number, row) = self.row(span.lane).filter(|_| self.scale.window.overlaps(span.from, span.until))?;
+        let (top, height) = match self.index.tracks[position] {
+            None => (row.middle - row.role / 2.0, row.role),
+            Some(track) => (row.tracks + f64::from(track) * TRACK_HEIGHT + 2.0, TRACK_HEIGHT - 3.0),
+        };
+        Some((number, Area { left: self.scale.clipped(span.from), right: self.scale.clipped(span.until), top, height }))
+    }
+
+    fn bars(&self) -> Vec<Bar> {
+        let per_row = usize::from(crate::index::MAX_TRACKS) + 1;
+        let mut lines: Vec<Vec<(Area, &Span)>> = vec![Vec::new(); self.rows.len() * per_row];
+        for (position, span) in self.index.story.spans.iter().enumerate() {
+            if let Some((row, area)) = self.area(position) {
+                let track = self.index.tracks[position].map_or(0, |track| usize::from(track) + 1);
+                lines[row * per_row + track].push((area, span));
+            }
+        }
+        // Lines with few spans keep their detail, however crowded the others are.
+        let total: usize = lines.iter().map(Vec::len).sum();
+        let used = lines.iter().filter(|line| !line.is_empty()).count();
+        let grain = |line: &[_]| {
+            if total <= MAX_SHAPES || line.len() <= MAX_SHAPES / used { BAR_PX } else { self.grain(used, BAR_PX) }
+        };
+        let merged = lines.iter().flat_map(|line| merge(line, grain(line), |span| span.kind));
+        merged.map(|(area, span, count)| bar(area, span, count)).collect()
+    }
+
+    fn flags(&self) -> Vec<Flag> {
+        let story = &self.index.story;
+        let mut lines: Vec<Vec<Flag>> = vec![Vec::new(); self.rows.len()];
+        let grain = self.grain(self.rows.len(), FLAG_PX);
+        let mut add = |row: usize, at: At, kind: Option<MarkKind>, count: usize, text: &dyn Fn() -> String| {
+            let (x, line) = (self.scale.x(at as f64), &mut lines[row]);
+            match line.last_mut() {
+                _ if !self.scale.window.contains(at) => {}
+                Some(last) if x < last.x + grain => {
+                    last.count += count;
+                    if mark_rank(kind) > mark_rank(last.kind) {
+                        (last.kind, last.title) = (kind, text());
+                    }
+                }
+                _ => {
+                    let Row { flags: y, middle, .. } = self.rows[row];
+                    let on_line = kind.is_some() && y == middle;
+                    line.push(Flag { x, y, kind, on_line, label: String::new(), title: text(), count });
+                }
+            }
+        };
+        let find = |owner| self.rows.iter().position(|row| row.owner == owner);
+        let mut endings: Vec<_> =
+            story.leaders.iter().filter_map(|one| Some((one.until?, one.ending.as_ref()?))).collect();
+        endings.sort_by_key(|(at, _)| *at);
+        for (at, ending) in endings {
+            find(Owner::Changes).into_iter().for_each(|row| add(row, at, None, 1, &|| words::cause(ending)));
+        }
+        let system = find(Owner::System);
+        for mark in &story.marks {
+            if let Some(row) = mark.lane.map_or(system, |lane| Some(self.row(lane)?.0)) {
+                add(row, mark.at, Some(mark.kind), mark.count as usize, &|| mark.text.clone());
+            }
+        }
+        for line in &mut lines {
+            let mut limit = self.scale.right + 16.0;
+            for flag in line.iter_mut().rev() {
+                let room = limit - flag.x - 14.0;
+                flag.label = match flag.kind {
+                    None => shorten(&flag.title, room / 1.15),
+                    Some(_) if room >= SENTENCE_PX || fits(&flag.title, room) => shorten(&flag.title, room),
+                    Some(_) => String::new(),
+                };
+                limit = flag.x;
+            }
+        }
+        lines.concat()
+    }
+
+    /// Of the messages between two lanes, one is drawn every few pixels.
+    fn strokes(&self) -> Vec<Stroke> {
+        let (window, count) = (self.scale.window, self.rows.len());
+        let visible = self.index.story.arrows.iter().filter_map(|arrow| {
+            let rows = (self.row(arrow.from)?, self.row(arrow.to)?);
+            let is_in = window.overlaps(arrow.sent, arrow.received.unwrap_or(arrow.sent));
+            (is_in && arrow.from != arrow.to).then_some((arrow, rows))
+        });
+        let pair = |rows: ((usize, &Row), (usize, &Row))| rows.0.0 * count + rows.1.0;
+        let mut last = vec![None; count * count];
+        visible.clone().for_each(|(_, rows)| last[pair(rows)] = Some(f64::MIN));
+        let grain = self.grain(last.iter().flatten().count().min(MAX_SHAPES / 2), FLAG_PX / 2.0);
+        let drawn = visible.filter_map(|(arrow, rows)| {
+            let x = self.scale.clipped(arrow.sent);
+            last[pair(rows)].as_mut().filter(|last| x >= **last + grain).map(|last| *last = x)?;
+            let (from, to) = (rows.0.1.middle, rows.1.1.middle);
+            let inset = (to - from).signum() * 5.0;
+            let (sent, received) = (arrow.sent as f64, arrow.received.unwrap_or(arrow.sent) as f64);
+            // An end outside the window is cut off where the message crosses the edge.
+            let point = |at: f64, y: f64| {
+                let inside = at.max(window.from).min(window.until);
+                let y = if inside == at { y } else { from + (to - from) * (inside - sent) / (received - sent) };
+                (self.scale.x(inside), y)
+            };
+            let (from, to) = (point(sent, from + inset), point(received, to - inset));
+            Some(Stroke { from, to, received: arrow.received.is_some(), title: arrow.text.clone() })
+        });
+        drawn.take(MAX_SHAPES).collect()
+    }
+}
+
+/// Lays ordered areas side by side, each at least `grain` wide. One that has no pixels left joins the one before.
+fn merge<T: Copy>(line: &[(Area, T)], grain: f64, kind: impl Fn(T) -> SpanKind) -> Vec<(Area, T, usize)> {
+    let mut merged: Vec<(Area, T, usize)> = Vec::new();
+    for &(area, item) in line {
+        match merged.last_mut() {
+            Some((last, shown, count)) if area.right <= last.right => {
+                *count += 1;
+                let is_narrow = last.right - last.left < 2.0 * grain;
+                if is_narrow && span_rank(kind(item)) > span_rank(kind(*shown)) {
+                    *shown = item;
+                }
+            }
+            last => {
+                let left = last.map_or(area.left, |(last, ..)| area.left.max(last.right));
+                merged.push((Area { left, right: area.right.max(left + grain), ..area }, item, 1));
+            }
+        }
+    }
+    merged
+}
+
+fn bar(area: Area, span: &Span, count: usize) -> Bar {
+    let (title, room) = (words::span(span), area.right - area.left - 8.0);
+    let label = if is_role(span.kind) {
+        let choices =
+            [title.clone(), words::role(span.kind).into(), span.term.map(|term| term.to_string()).unwrap_or_default()];
+        choices.into_iter().find(|label| fits(label, room)).unwrap_or_default()
+    } else {
+        shorten(&span.text, room)
+    };
+    Bar { area, kind: span.kind, term: span.term, label, title, count }
+}
+
+/// The leaders of the whole story, for the overview.
+pub fn reigns(index: &Index, scale: Scale, top: f64, height: f64) -> Vec<Bar> {
+    let mut line: Vec<_> = (index.story.leaders.iter())
+        .map(|one| {
+            let (left, right) = (scale.clipped(one.from), scale.clipped(one.until.unwrap_or(index.story.end)));
+            (Area { left, right, top, height }, one)
+        })
+        .collect();
+    line.sort_by_key(|(_, one)| one.from);
+    let bars = merge(&line, BAR_PX, |_| SpanKind::Leader).into_iter().map(|(area, one, count)| {
+        let name = index.name(one.leader);
+        let label = shorten(name, area.right - area.left - 8.0);
+        Bar { area, kind: SpanKind::Leader, term: one.term, label, title: name.into(), count }
+    });
+    bars.collect()
+}
+
+/// The pixels of the overview at which something happens.
+pub fn activity(index: &Index, scale: Scale) -> Vec<f64> {
+    let columns =
+        (0..((scale.right - scale.left) / BAR_PX) as u32).map(|column| scale.left + f64::from(column) * BAR_PX);
+    let before = |x: f64| index.events.partition_point(|(at, _)| (*at as f64) < scale.at(x));
+    columns.filter(|x| before(*x) < before(x + BAR_PX)).collect()
+}
+
+/// Which of two merged spans shows.
+fn span_rank(kind: SpanKind) -> u8 {
+    match kind {
+        SpanKind::Follower | SpanKind::Done | SpanKind::Unknown => 0,
+        SpanKind::PreCandidate | SpanKind::Failed => 1,
+        SpanKind::Candidate | SpanKind::Indefinite => 2,
+        SpanKind::Down | SpanKind::Fault => 3,
+        SpanKind::Leader => 4,
+    }
+}
+
+/// Which of two merged marks shows.
+fn mark_rank(kind: Option<MarkKind>) -> u8 {
+    match kind {
+        None | Some(MarkKind::Step) => 0,
+        Some(MarkKind::Snapshot | MarkKind::Contact) => 1,
+        Some(MarkKind::Election | MarkKind::Members) => 2,
+        Some(MarkKind::Slow | MarkKind::Process) => 3,
+    }
+}
+
+fn fits(text: &str, room: f64) -> bool {
+    text.chars().count() as f64 * LETTER_PX <= room
+}
+
+/// As much of a text as fits into `room` pixels.
+pub fn shorten(text: &str, room: f64) -> String {
+    match (room / LETTER_PX) as usize {
+        _ if fits(text, room) => text.into(),
+        ..MIN_LETTERS => String::new(),
+        letters => text.chars().take(letters - 1).chain(['…']).collect(),
+    }
+}
+
+/// A lane's name in `room` pixels of bold letters. Members' names tend to differ at their ends, so the middle goes.
+pub fn name(name: &str, room: f64) -> String {
+    let (letters, most) = (name.chars().count(), (room / (LETTER_PX * 1.15)) as usize);
+    if letters <= most {
+        return name.into();
+    }
+    let head = most.saturating_sub(1) / 2;
+    name.chars().take(head).chain(['…']).chain(name.chars().skip(letters + head + 1 - most)).collect()
+}

@@ -1,0 +1,215 @@
+//! The geometry and the reducer, on stories made by hand.
+
+use quorumscope_story::{
+    Arrow, At, Axis, Cause, Check, Ending, Lane, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind,
+    Story, Value,
+};
+
+use crate::index::Index;
+use crate::model::{Action, Finding, Model, Notice, Surface, View};
+use crate::scene::{self, MAX_LANES, MAX_SHAPES, Owner, Scene};
+use crate::window::{Scale, Window};
+
+const SECOND: At = 1_000_000;
+
+fn lanes(count: u32, kind: LaneKind) -> Vec<Lane> {
+    (0..count).map(|n| Lane { name: format!("n{n}"), kind, ..Lane::default() }).collect()
+}
+
+fn span(lane: u32, from: At, until: At, kind: SpanKind) -> Span {
+    Span { lane: LaneId(lane), from, until, kind, term: None, text: String::new(), lines: vec![] }
+}
+
+fn mark(lane: u32, at: At, kind: MarkKind) -> Mark {
+    Mark { lane: Some(LaneId(lane)), at, kind, text: "event".into(), count: 1, lines: vec![] }
+}
+
+/// Of two members, the first leads until 40 s and the second from 42 s.
+fn change(end_s: At) -> Story {
+    let ending = Ending { cause: Cause::Paused, sure: false, explanation: "".into(), next: "".into(), lines: vec![] };
+    let leader =
+        |n, from, until, ending| Leadership { term: None, leader: LaneId(n), from, until, lines: vec![], ending };
+    Story {
+        axis: Axis::Elapsed,
+        end: end_s * SECOND,
+        lanes: lanes(2, LaneKind::Member),
+        leaders: vec![leader(0, 0, Some(40 * SECOND), Some(ending)), leader(1, 42 * SECOND, None, None)],
+        spans: vec![span(0, 0, 40 * SECOND, SpanKind::Leader), span(1, 42 * SECOND, end_s * SECOND, SpanKind::Leader)],
+        marks: vec![mark(1, 41 * SECOND, MarkKind::Election)],
+        ..Story::default()
+    }
+}
+
+fn show(story: Story, update: bool) -> Action {
+    Action::Show { index: Index::new(story), live: update, update }
+}
+
+fn after(story: Story, actions: impl IntoIterator<Item = Action>) -> View {
+    let mut model = Model::default();
+    [show(story, false)].into_iter().chain(actions).for_each(|action| model.apply(action));
+    model.view.expect("the story has lanes")
+}
+
+fn scene_of(view: &View) -> Scene {
+    Scene::new(&view.index, view.scale())
+}
+
+#[test]
+fn a_large_story_gives_a_bounded_picture_that_counts_every_span_and_mark() {
+    let points = || (0..60_000).map(|n: u32| (n % 30, At::from(n) * 10));
+    let arrow = |(lane, sent): (u32, At)| {
+        let to = LaneId((sent / 300 % 30) as u32);
+        Arrow { from: LaneId(lane), to, sent, received: Some(sent + 5), text: "".into(), lines: vec![] }
+    };
+    let story = Story {
+        end: 600_000,
+        lanes: lanes(30, LaneKind::Client),
+        spans: points().map(|(lane, at)| span(lane, at, at + 2000, SpanKind::Done)).collect(),
+        marks: points().map(|(lane, at)| mark(lane, at, MarkKind::Step)).collect(),
+        arrows: points().map(arrow).collect(),
+        ..Story::default()
+    };
+    let scene = scene_of(&after(story, [Action::Resize(3000.0)]));
+    for shapes in [scene.bars.len(), scene.flags.len(), scene.strokes.len()] {
+        assert!((MAX_SHAPES / 2..=MAX_SHAPES).contains(&shapes), "{shapes}");
+    }
+    assert_eq!(scene.bars.iter().map(|bar| bar.count).sum::<usize>(), 60_000);
+    assert_eq!(scene.flags.iter().map(|flag| flag.count).sum::<usize>(), 60_000);
+}
+
+#[test]
+fn a_leader_of_a_moment_stays_visible_in_a_day() {
+    let mut story = change(86_400);
+    let roles = [(0, 1000, SpanKind::Follower), (1000, 1001, SpanKind::Candidate), (1001, 1002, SpanKind::Leader)];
+    story.spans = roles.map(|(from, until, kind)| span(0, from * SECOND, until * SECOND, kind)).into();
+    let kinds: Vec<_> = scene_of(&after(story, [])).bars.iter().map(|bar| bar.kind).collect();
+    assert_eq!(kinds, [SpanKind::Follower, SpanKind::Leader]);
+}
+
+#[test]
+fn overlapping_operations_get_tracks_and_clients_stand_above_members() {
+    let mut story = change(100);
+    story.lanes.extend(lanes(1, LaneKind::Client));
+    story.spans = [(0, 30), (10, 20), (30, 50)].map(|(a, b)| span(2, a * SECOND, b * SECOND, SpanKind::Done)).into();
+    let scene = scene_of(&after(story, []));
+    let owners: Vec<_> = scene.rows.iter().map(|row| row.owner).collect();
+    assert_eq!(owners, [Owner::Changes, Owner::Lane(LaneId(2)), Owner::Lane(LaneId(0)), Owner::Lane(LaneId(1))]);
+    let [first, third, second] = [0, 1, 2].map(|n| scene.bars[n].area);
+    assert!(first.top == third.top && second.top >= first.top + first.height);
+}
+
+#[test]
+fn a_history_of_many_clients_opens_on_its_outlined_violation() {
+    let mut spans: Vec<_> = (0..500).map(|n| span(n, At::from(n), SECOND, SpanKind::Done)).collect();
+    spans[499].lines = vec![LineId(7)];
+    let check = Check { name: "".into(), holds: Some(false), text: "".into(), at: Some(600), lines: vec![LineId(7)] };
+    let lanes = lanes(500, LaneKind::Client);
+    let view = after(Story { end: 100 * SECOND, lanes, spans, checks: vec![check], ..Story::default() }, []);
+    assert_eq!((view.selected, view.cursor), (Some(Finding::Check(0)), 600));
+    assert!(view.window.length() < 3e6);
+    let scene = scene_of(&view);
+    assert_eq!((scene.rows.len(), scene.hidden, scene.outlines.len()), (MAX_LANES, 500 - MAX_LANES, 1));
+}
+
+#[test]
+fn ticks_are_round_and_have_the_digits_that_they_need() {
+    let labels = |axis, from: At, length: At| {
+        let window = Window { from: from as f64, until: (from + length) as f64 };
+        Scale { window, left: 0.0, right: 320.0 }.ticks(axis).into_iter().map(|(_, label)| label).collect::<Vec<_>>()
+    };
+    let noon = 1_797_595_200 * SECOND;
+    assert_eq!(labels(Axis::Wall, noon + 1, 80 * SECOND), ["12:00:30", "12:01:00"]);
+    assert_eq!(labels(Axis::Wall, noon + 1, 50_000), ["12:00:00.02", "12:00:00.04"]);
+    assert_eq!(labels(Axis::Wall, noon + 1, 86_400 * SECOND), ["2026-12-19", "12:00:00"]);
+    assert_eq!(labels(Axis::Elapsed, -SECOND / 2, SECOND), ["-0.5 s", "0.0 s", "0.5 s"]);
+    assert_eq!(labels(Axis::Step, 0, 2), ["0", "1", "2"]);
+}
+
+#[test]
+fn a_long_name_keeps_its_end() {
+    assert_eq!(scene::name("etcd-control-plane-2", 80.0), "etcd…ane-2");
+}
+
+#[test]
+fn selecting_a_change_shows_it_from_the_old_leaders_end_to_the_new_leader() {
+    let view = after(change(100), [Action::NextLeader]);
+    assert_eq!((view.selected, view.cursor), (Some(Finding::Leader(0)), 40 * SECOND));
+    assert_eq!(view.window, Window { from: 37e6, until: 45e6 });
+    assert_eq!(scene_of(&view).flags[0].label, "probably paused or starved");
+}
+
+#[test]
+fn zooming_keeps_the_point_under_the_pointer_and_stops_at_both_limits() {
+    let (whole, zoomed) = (after(change(100), []), after(change(100), [Action::Zoom(0.25, Some(300.0))]));
+    assert!((whole.scale().at(300.0) - zoomed.scale().at(300.0)).abs() < 1.0);
+    assert_eq!(zoomed.window.length().round(), (whole.window.length() / 4.0).round());
+    assert_eq!(after(change(100), vec![Action::ZOOM_IN; 60]).window.length().round(), 100.0);
+    assert_eq!(after(change(100), [Action::ZOOM_IN, Action::ZOOM_OUT, Action::ZOOM_OUT]).window, whole.window);
+}
+
+#[test]
+fn a_drag_pans_a_click_snaps_to_an_event_and_two_fingers_zoom() {
+    let press = |id, x| Action::Press { id, surface: Surface::Lanes, x };
+    let (to, release) = (|id, x| Action::Move { id, x }, Action::Release { id: 1, clicks: true });
+    let start = after(change(100), [Action::NextLeader]);
+    let then = |actions: &[Action]| after(change(100), [&[Action::NextLeader], actions].concat());
+
+    let dragged = then(&[press(1, 400.0), to(1, 300.0), release.clone()]);
+    assert_eq!(dragged.cursor, start.cursor);
+    assert!((dragged.scale().at(300.0) - start.scale().at(400.0)).abs() < 1.0);
+
+    let x = start.scale().x(41e6) + 3.0;
+    let clicked = then(&[press(1, x), to(1, x + 1.0), release.clone()]);
+    assert_eq!((clicked.cursor, clicked.window), (41 * SECOND, start.window));
+
+    let pinched = then(&[press(1, 300.0), press(2, 400.0), to(2, 500.0), release]);
+    assert_eq!((pinched.window.length().round(), pinched.cursor), (4e6, start.cursor));
+}
+
+#[test]
+fn playing_takes_the_window_along_and_stops_at_the_end() {
+    let view = after(change(100), [Action::NextLeader, Action::TogglePlay].into_iter().chain(vec![Action::Tick; 3000]));
+    assert_eq!((view.cursor, view.tick_ms()), (100 * SECOND, 0));
+    assert!(view.window.contains(view.cursor) && view.window.length() < 9e6);
+}
+
+#[test]
+fn a_step_marks_only_the_variables_that_it_changed() {
+    let value = |at, name: &str, value: &str| Value { lane: None, at, name: name.into(), value: value.into() };
+    let values =
+        vec![value(0, "x", "0"), value(0, "y", "0"), value(1, "x", "1"), value(1, "y", "0"), value(2, "y", "1")];
+    let index = Index::new(Story { axis: Axis::Step, end: 2, values, ..Story::default() });
+    let state = |at| index.values_at(None, at).map(|(one, changed)| (one.value.as_str(), changed)).collect::<Vec<_>>();
+    assert_eq!(state(0), [("0", false), ("0", false)]);
+    assert_eq!(state(1), [("1", true), ("0", false)]);
+    assert_eq!(state(2), [("1", false), ("1", true)]);
+}
+
+#[test]
+fn a_live_update_follows_the_end_only_for_a_user_who_is_there() {
+    let before = after(change(100), [Action::NextLeader]);
+    let kept = after(change(100), [Action::NextLeader, show(change(110), true)]);
+    assert_eq!((kept.window, kept.cursor, kept.selected), (before.window, before.cursor, before.selected));
+    let following = after(change(100), [Action::Seek(At::MAX), Action::ZOOM_IN, show(change(200), true)]);
+    assert!(following.cursor == 200 * SECOND && following.window.contains(following.cursor));
+}
+
+#[test]
+fn files_that_tell_nothing_leave_the_story_that_is_shown() {
+    let mut model = Model::default();
+    model.apply(show(change(100), false));
+    model.apply(show(Story { problems: vec!["a.bin is binary.".into()], ..Story::default() }, false));
+    assert_eq!(model.notice, Some(Notice::Problems(vec!["a.bin is binary.".into()])));
+    assert_eq!(model.view.map(|view| view.story().leaders.len()), Some(2));
+}
+
+#[test]
+fn extreme_times_break_nothing() {
+    for (begin, end) in [(At::MIN, At::MAX), (At::MAX, At::MAX), (5, -5)] {
+        for axis in [Axis::Wall, Axis::Elapsed, Axis::Step] {
+            let keys = ["End", "+", "ArrowLeft", " ", "]", "-", "Home"].map(|key| Action::of_key(key, false).unwrap());
+            let view = after(Story { axis, begin, end, ..change(100) }, keys.into_iter().chain([Action::Tick]));
+            assert!(view.scale().ticks(axis).len() < 20 && scene_of(&view).bars.len() <= 2);
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Every word that the page itself says. The story brings its own sentences.
+
+use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, time};
+
+pub const NAME: &str = "Quorumscope";
+pub const TO_LABORATORY: &str = "Quorumscope: the laboratory";
+pub const TITLE: &str = "Your cluster's story";
+pub const THEME: &str = "Switch between light and dark";
+pub const LIVE: &str = "Live";
+/// The bar's labels, for a narrow and for a wide window.
+pub const OPEN: (&str, &str) = ("Open", "Open files");
+pub const SAVE_REPORT: (&str, &str) = ("↓ Report", "Save report (Markdown)");
+pub const SAVE_STORY: (&str, &str) = ("↓ JSON", "Save story (JSON)");
+pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
+pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor on, in a new tab";
+
+pub const QUESTION: &str = "Why did the leader change?";
+pub const PROMISE: &str = "Open the logs of your cluster's members. See who led, when, and which lines show why.";
+pub const DROP: &str = "Drop files or folders anywhere on this page";
+pub const CHOOSE_FILES: &str = "Choose files";
+pub const CHOOSE_FOLDER: &str = "Choose a folder";
+pub const EXAMPLE: &str = "Open an example";
+pub const PRIVATE: &str = "Your browser reads the files. Nothing leaves it.";
+pub const FORMATS: [(&str, &str); 5] = [
+    (
+        "Server logs",
+        "etcd and hashicorp/raft (Consul, Nomad, Vault): text or JSON, from journald or Kubernetes, or gzip",
+    ),
+    ("Histories", "Jepsen and Porcupine, checked for linearizability"),
+    ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
+    ("Traces", "etcd-io/raft, CCF, ShiViz and OTLP/JSON"),
+    ("Stories", "saved here, or by quorumscope open and watch"),
+];
+
+pub const CLOSE: &str = "Close";
+pub const CANCEL: &str = "Cancel";
+pub const READING: &str = "Reading";
+pub const NOTICE: &str = "Notice";
+pub const NOTHING: &str = "The files hold nothing that this page reads. Choose a log, a history or a trace.";
+pub const OFFLINE: &str = "The server does not answer. The page shows the last story and keeps asking.";
+pub const FOREIGN: &str = "The page opens files of its own server only. Download the file and drop it here.";
+pub const NOT_HANDED: &str = "The browser did not pass the files on from the laboratory. Drop them here again.";
+pub const OPEN_IN_LABORATORY: &str = "Open it in the laboratory.";
+
+pub const ANSWER: &str = "Findings";
+pub const PROBLEMS: &str = "Problems with the input";
+pub const VIOLATIONS: &str = "Violations";
+pub const LEADERS: &str = "Leaders, and why each stopped";
+pub const CHECKS: &str = "Checks";
+pub const MISSING: &str = "What the input does not tell";
+pub const CLOCKS: &str = "Clocks";
+pub const ADD_FILES: &str = "Add files";
+pub const NEXT: &str = "Look at next: ";
+pub const ENDING_LINES: &str = "Lines that show the cause";
+pub const WINNING_LINES: &str = "Lines that show the election";
+pub const STILL_LEADS: &str = "Leads when the input ends.";
+pub const EARLIER: &str = "Earlier";
+pub const LATER: &str = "Later";
+pub const KEYS_TITLE: &str = "Keys and gestures";
+pub const KEYS: [(&[&str], &str); 7] = [
+    (&["←", "→"], "Previous or next event; or click, or drag on the ruler"),
+    (&["[", "]"], "Previous or next change of leader"),
+    (&["Home", "End"], "Start or end"),
+    (&["Space"], "Play or pause"),
+    (&["+", "-"], "Zoom; or turn the wheel, or pinch"),
+    (&["Shift", "←", "→"], "Pan; or drag the lanes"),
+    (&["0"], "Show all"),
+];
+
+pub const PICTURE: &str = "Lanes over time";
+pub const LANES: &str = "Lanes";
+pub const LEGEND: &str = "Legend";
+pub const CURSOR: &str = "Cursor";
+pub const CAUSE: &str = "cause";
+pub const SYSTEM: &str = "system";
+pub const ALL: &str = "all";
+pub const MESSAGE: &str = "message";
+pub const VIOLATION: &str = "violation";
+pub const PREVIOUS_LEADER: &str = "Previous change of leader";
+pub const NEXT_LEADER: &str = "Next change of leader";
+pub const BACK: &str = "Previous event";
+pub const FORWARD: &str = "Next event";
+pub const PLAY: &str = "Play";
+pub const PAUSE: &str = "Pause";
+pub const ZOOM_IN: &str = "Zoom in";
+pub const ZOOM_OUT: &str = "Zoom out";
+pub const FIT: &str = "Show all";
+pub const STATE: &str = "State at the cursor";
+pub const EVENTS: &str = "Events near the cursor";
+pub const CHANGED: &str = " (changed)";
+pub const IDLE: &str = "Nothing is under way.";
+
+fn count(n: usize, noun: &str) -> String {
+    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+}
+
+pub fn more(n: usize) -> String {
+    format!("and {n} more")
+}
+
+pub fn reading(done: f64, total: f64) -> String {
+    if total < 1e6 { format!("{READING}…") } else { format!("{READING} {:.0} of {:.0} MB", done / 1e6, total / 1e6) }
+}
+
+pub fn trace(name: &str) -> String {
+    format!("{name} is a Quorumscope trace. ")
+}
+
+pub fn too_many(most: u32) -> String {
+    format!("These are more than {most} files. Choose the folder that holds the logs.")
+}
+
+pub fn unreadable(reason: &str) -> String {
+    format!("The browser could not read the files ({reason}). Try again, or run quorumscope open on them.")
+}
+
+pub fn unreachable(address: &str, reason: &str) -> String {
+    format!("The server did not deliver {address} ({reason}). Check that it runs, then reload the page.")
+}
+
+pub fn no_what_if(reason: &str) -> String {
+    format!("The laboratory cannot continue from here: {}.", reason.trim_end_matches('.'))
+}
+
+/// The answer in one line.
+pub fn headline(story: &Story) -> String {
+    if let Some(check) = story.checks.iter().find(|check| check.holds == Some(false)) {
+        return format!("Violated: {}", check.name);
+    }
+    match story.leaders.len() {
+        0 => story.formats.join(", "),
+        1 => "One leader was elected".into(),
+        2 => "The leader changed once".into(),
+        leaders => format!("The leader changed {} times", leaders - 1),
+    }
+}
+
+/// The formats, and the time that they cover.
+pub fn extent(story: &Story) -> String {
+    let (formats, length) = (story.formats.join(", "), length(story.axis, story.begin, story.end));
+    match story.axis {
+        Axis::Wall => format!("{formats} · {length} from {} UTC", time::format(story.axis, story.begin)),
+        Axis::Elapsed | Axis::Step => format!("{formats} · {length}"),
+    }
+}
+
+pub fn length(axis: Axis, from: At, until: At) -> String {
+    match axis {
+        Axis::Step => count(until.abs_diff(from) as usize, "step"),
+        Axis::Wall | Axis::Elapsed => time::duration(until.saturating_sub(from)),
+    }
+}
+
+/// A point, without its date if the story is shorter than a day.
+pub fn instant(story: &Story, at: At) -> String {
+    let is_short = story.axis == Axis::Wall && story.end.abs_diff(story.begin) < 86_400_000_000;
+    if is_short { time::of_day(at) } else { time::format(story.axis, at) }
+}
+
+pub fn reign(story: &Story, from: At, until: Option<At>) -> String {
+    format!("{} for {}", instant(story, from), length(story.axis, from, until.unwrap_or(story.end)))
+}
+
+pub fn term(term: u64) -> String {
+    format!("term {term}")
+}
+
+pub fn cause(ending: &Ending) -> String {
+    match ending.cause {
+        Cause::Unknown => "cause unknown".into(),
+        cause if ending.sure => cause.name().into(),
+        cause => format!("probably {}", cause.name()),
+    }
+}
+
+pub fn tally(causes: &[(Cause, usize)]) -> String {
+    causes.iter().map(|(cause, times)| format!("{times} × {}", cause.name())).collect::<Vec<_>>().join(", ")
+}
+
+pub fn page(first: usize, last: usize, all: usize) -> String {
+    format!("{first} to {last} of {all}")
+}
+
+pub fn verdict(check: &Check) -> &'static str {
+    match check.holds {
+        Some(true) => "holds",
+        Some(false) => "violated",
+        None => "undecided",
+    }
+}
+
+pub fn offset(name: &str, clock: Offset) -> String {
+    let side = if clock.ahead_us < 0 { "behind" } else { "ahead" };
+    let (by, within) = (time::duration(clock.ahead_us.saturating_abs()), time::duration(clock.uncertainty_us));
+    format!("{name}: {by} {side}, ± {within}")
+}
+
+pub fn files(n: usize) -> String {
+    count(n, "file")
+}
+
+pub fn hidden(lanes: usize) -> String {
+    format!("{} not shown; zoom in or pan", count(lanes, "lane"))
+}
+
+pub fn merged(text: &str, count: usize) -> String {
+    if count > 1 { format!("{text} ({})", more(count - 1)) } else { text.into() }
+}
+
+pub fn message(text: &str, from: &str, to: &str) -> String {
+    format!("{from} → {to}: {text}")
+}
+
+pub fn role(kind: SpanKind) -> &'static str {
+    match kind {
+        SpanKind::Follower => "follower",
+        SpanKind::PreCandidate => "pre-candidate",
+        SpanKind::Candidate => "candidate",
+        SpanKind::Leader => "leader",
+        SpanKind::Down => "down",
+        SpanKind::Unknown => "unknown",
+        SpanKind::Fault => "fault",
+        SpanKind::Done => "succeeded",
+        SpanKind::Failed => "failed",
+        SpanKind::Indefinite => "outcome unknown",
+    }
+}
+
+pub fn span(span: &Span) -> String {
+    match (span.text.as_str(), span.term) {
+        ("", Some(number)) => format!("{}, {}", role(span.kind), term(number)),
+        ("", None) => role(span.kind).into(),
+        (text, _) if matches!(span.kind, SpanKind::Fault | SpanKind::Done) => text.into(),
+        (text, _) => format!("{text} ({})", role(span.kind)),
+    }
+}
+
+pub fn mark(kind: MarkKind) -> &'static str {
+    match kind {
+        MarkKind::Process => "start or stop",
+        MarkKind::Election => "election",
+        MarkKind::Contact => "contact",
+        MarkKind::Slow => "slow",
+        MarkKind::Members => "members",
+        MarkKind::Snapshot => "snapshot",
+        MarkKind::Step => "step",
+    }
+}

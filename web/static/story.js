@@ -1,0 +1,24 @@
+// Starts story.html. The page itself is web/src/bin/quorumscope_story.
+import init, { start } from "./quorumscope_story.js";
+import { connect } from "./story-browser.js";
+
+function chosenTheme() {
+  try {
+    return localStorage.getItem("quorumscope.theme");
+  } catch {
+    return null; // The browser refuses storage.
+  }
+}
+
+document.documentElement.dataset.theme =
+  chosenTheme() ?? (matchMedia("(prefers-color-scheme: light)").matches ? "light" : "dark");
+
+try {
+  const module = await WebAssembly.compileStreaming(fetch("quorumscope_story_bg.wasm"));
+  await init({ module_or_path: module });
+  connect(start(document.getElementById("story")), module);
+} catch (error) {
+  const note = document.getElementById("not-started");
+  if (!note) throw error;
+  note.textContent = `The page could not start. Reload it to try again. The browser says: ${error.message}`;
+}
