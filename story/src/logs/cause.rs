@@ -70,13 +70,15 @@ pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
     let (name, metric) = (scene.name, scene.cluster.reader.disk_metric);
     match cause {
         Cause::ProcessEnded => format!(
-            "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or a reboot."
+            "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
+             a reboot."
         ),
         Cause::Shutdown => {
             format!("Find what stopped {name}: a deployment, a drain, a failed health check or an operator.")
         }
         Cause::Paused => format!(
-            "On the host of {name}, look at CPU throttling, steal time and swapping, and for a snapshot or migration of the virtual machine."
+            "On the host of {name}, look at CPU throttling, steal time and swapping, and for a snapshot or migration \
+             of the virtual machine."
         ),
         Cause::SlowDisk => {
             format!("Look at {metric} and iostat on that host, and for backups or other writers on the same disk.")
@@ -85,7 +87,8 @@ pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
             format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
         }
         Cause::OneWayCut => format!(
-            "Connect to the peer port from {name} and to {name}; look for a firewall rule or a network policy that drops one direction."
+            "Connect to the peer port from {name} and to {name}; look for a firewall rule or a network policy that \
+             drops one direction."
         ),
         Cause::Transfer => {
             "Find who asked for the transfer: an operator, or a tool for upgrades or defragmentation.".to_owned()
@@ -94,10 +97,9 @@ pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
             format!("Find who removed {name}: an operator, an autoscaler or the server's autopilot.")
         }
         Cause::QuorumLost => format!("Look at the followers first; {name} only noticed that they were gone."),
-        Cause::Disrupted => {
-            "Find why that member did not hear the leader. Pre-vote keeps such a member from raising its term."
-                .to_owned()
-        }
+        Cause::Disrupted => "Find why that member did not hear the leader. Pre-vote keeps such a member from raising \
+                             its term."
+            .to_owned(),
         Cause::Clock => format!("Look at the time service of {name}, and for a suspended or migrated virtual machine."),
         Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this time."),
         Cause::Unknown => {
@@ -185,10 +187,22 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         return None;
     }
     let by = scene.elected();
-    let alive = scene.own_before().find(|event| event.what != What::Started).map_or(scene.led.from, |event| event.at);
+    let last = scene.own_before().find(|event| event.what != What::Started);
+    let alive = last.map_or(scene.led.from, |event| event.at);
     let closed = scene.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
     let back = first.map(|back| format!(" It started again at {}.", of_day(back.at))).unwrap_or_default();
     let ran_on = first.is_none() && scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last > by);
+    // A process that is killed does not close its pipelines first.
+    if let Some(last) = last.filter(|last| last.what == What::StopsSending && last.at > scene.onset - BEFORE)
+        && !ran_on
+        && closed.or(first).is_some()
+    {
+        let story = format!(
+            "{name} stopped its replication at {} and then ended, as in an orderly stop.{back}",
+            of_day(last.at)
+        );
+        return Some(finding(Cause::Shutdown, false, story, [Some(last), closed, first]));
+    }
     let (sure, story) = match (closed, first) {
         (Some(closed), _) if !ran_on => {
             let (witness, at) = (scene.cluster.name(closed.me), of_day(closed.at));
@@ -203,7 +217,8 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             )
         }
         (None, Some(start)) if scene.has_log() => {
-            let sure = start.at - scene.onset < QUICK_RESTART && scene.failures_to(Failure::TimedOut).next().is_none();
+            let sure = scene.missed.is_some_and(|missed| start.at - missed.at < QUICK_RESTART)
+                && scene.failures_to(Failure::TimedOut).next().is_none();
             let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
             (sure, format!("The log of {name} breaks off without a shutdown{doubt}.{back}"))
         }
@@ -257,7 +272,8 @@ fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
         return None;
     }
     let story = format!(
-        "{name} wrote no line of Raft until {}, and only then gave up its term. A leader that runs and is cut off steps down sooner.",
+        "{name} wrote no line of Raft until {}, and only then gave up its term. A leader that runs and is cut off \
+         steps down sooner.",
         of_day(if quiet { woke.at } else { end.at })
     );
     let sure = quiet
@@ -315,7 +331,8 @@ fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let timeout = scene.failures_to(Failure::TimedOut).next()?;
     let name = scene.name;
     let story = format!(
-        "{name} ran and heard the others' election at once, but its heartbeats did not reach them. The connection of {} to {name} timed out at {}.",
+        "{name} ran and heard the others' election at once, but its heartbeats did not reach them. The connection of \
+         {} to {name} timed out at {}.",
         scene.cluster.name(timeout.me),
         of_day(timeout.at),
     );
@@ -408,7 +425,8 @@ fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {
     let (name, timeout) = (scene.name, scene.failures_to(Failure::TimedOut).next());
     let story = match (scene.has_log(), scene.own_after().next()) {
         (false, _) => format!(
-            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to the others."
+            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to \
+             the others."
         ),
         (true, None) => format!("The log of {name} ends before the change. Its host may have died, or it may hang."),
         (true, Some(_)) => {

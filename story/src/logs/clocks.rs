@@ -47,7 +47,8 @@ pub(super) fn align(cluster: &mut Cluster, story: &mut Story) {
             } else if ahead[who] != 0 {
                 let (name, base, by) = (cluster.name(who), cluster.name(base), duration(ahead[who]));
                 story.missing.push(format!(
-                    "The times of {name} are corrected by {by} to fit those of {base}; the messages bound this offset from one side only."
+                    "The times of {name} are corrected by {by} to fit those of {base}; the messages bound this offset \
+                     from one side only."
                 ));
             } else {
                 continue;

@@ -19,7 +19,7 @@ pub(super) const READER: Reader = Reader {
     members,
     // The leader's lease is never longer than the followers' timeout.
     steps_down_within_us: 250 * MS,
-    // After three leases it logs that only at the level DEBUG, so a leader that wakes from a pause steps down without it.
+    // After three leases that line is DEBUG, so a leader that wakes from a pause steps down without it.
     logs_silence: true,
     followers_name_leaders: false,
     without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",

@@ -163,7 +163,7 @@ fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {
 fn vanished(cluster: &Cluster, led: &Led) -> Option<At> {
     let leader = Some(led.leader);
     let alive = |event: &Event| event.me == led.leader || (event.what == What::Reached && event.peer == leader);
-    let tail = || cluster.events.iter().rev().take_while(|event| event.at > led.from && !alive(event));
+    let tail = || cluster.events.iter().rev().take_while(|event| event.at >= led.from && !alive(event));
     tail().find(|event| event.peer == leader && event.failure == Failure::Closed)?;
     let missed =
         tail().filter(|event| event.leader == leader && matches!(event.what, What::TimedOut | What::LostLeader));

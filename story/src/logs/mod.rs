@@ -101,11 +101,16 @@ impl Logs {
         let mut horizons = gathered.horizons.iter().zip(dropped).rev();
         if let Some((at, what)) = horizons.find_map(|(&at, what)| Some((time::format(Axis::Wall, at?), what))) {
             story.problems.push(format!(
-                "The logs tell more than one story can hold, so {what} up to {at} are left out; open a shorter period to see them."
+                "The logs tell more than one story can hold, so {what} up to {at} are left out; open a shorter period \
+                 to see them."
             ));
         }
         if gathered.crowded {
-            story.problems.push("The input changes its writer or jumps back in time too often, so some lines are left out; give each member a file of its own.".to_owned());
+            story.problems.push(
+                "The input changes its writer or jumps back in time too often, so some lines are left out; give each \
+                 member a file of its own."
+                    .to_owned(),
+            );
         }
         if let Some(mut cluster) = cluster::assemble(gathered, &mut story) {
             complete::complete(&mut cluster);

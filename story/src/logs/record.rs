@@ -69,7 +69,8 @@ pub(super) fn begins_as_json(line: &str) -> bool {
 
 fn json(line: &str) -> Option<Record<'_>> {
     let (mut stamp, mut said) = (None, None);
-    for (key, value) in Fields::Json(line) {
+    let mut rest = Fields::Json(line);
+    while let Some((key, value)) = rest.next() {
         match key {
             "ts" | "@timestamp" => stamp = stamp::field(value),
             "msg" => said = Some((Layout::Zap, value)),
@@ -77,7 +78,10 @@ fn json(line: &str) -> Option<Record<'_>> {
             _ => continue,
         }
         if let (Some(stamp), Some((layout, message))) = (stamp, said) {
-            return Some(Record { layout, stamp, message, fields: Fields::Json(line), tag: "", text: line });
+            // zap writes the fields last. A tool that sorts keys may put them anywhere.
+            let fields =
+                if line.starts_with("{\"level\"") && layout == Layout::Zap { rest } else { Fields::Json(line) };
+            return Some(Record { layout, stamp, message, fields, tag: "", text: line });
         }
     }
     None

@@ -30,7 +30,7 @@ pub(super) struct Reader {
     pub member: fn(&str) -> Member<'_>,
     /// Reads a list of members.
     pub members: fn(&str) -> Vec<Member<'_>>,
-    /// With default settings, a leader that runs and is cut off steps down at most this long after a follower's timeout.
+    /// By default, a leader that runs and is cut off steps down at most this long after a follower's timeout.
     pub steps_down_within_us: i64,
     /// A leader that runs logs which follower it has not heard just before it steps down.
     pub logs_silence: bool,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::render::Block;
 use crate::time::{self, count};
-use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, SpanKind, Story};
+use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
 
 /// The rows of a table or a list: about one screen.
 const MAX_ROWS: usize = 40;
@@ -139,11 +139,13 @@ fn leaders(story: &Story) -> Vec<Block> {
     let skipped = story.leaders.len().saturating_sub(MAX_ROWS);
     for led in &story.leaders[skipped..] {
         let length = led.until.unwrap_or(story.end).saturating_sub(led.from);
+        let seen = is_seen_to_begin(story, led);
         rows.push(vec![
             led.term.map_or("?".to_owned(), |term| term.to_string()),
             name(story, led.leader).to_owned(),
-            time::format(story.axis, led.from),
+            format!("{}{}", if seen { "" } else { "by " }, time::format(story.axis, led.from)),
             match story.axis {
+                _ if !seen => "?".to_owned(),
                 Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
                 Axis::Wall | Axis::Elapsed => time::duration(length),
             },
@@ -155,6 +157,12 @@ fn leaders(story: &Story) -> Vec<Block> {
         ]);
     }
     [Block::Table(rows)].into_iter().chain(left_out(skipped, "earlier leader")).collect()
+}
+
+/// Whether the input tells what the leader was just before. If not, it may have led for longer.
+fn is_seen_to_begin(story: &Story, led: &Leadership) -> bool {
+    let unknown = |span: &Span| (span.lane, span.kind, span.until) == (led.leader, SpanKind::Unknown, led.from);
+    story.axis != Axis::Wall || (led.from > story.begin && !story.spans.iter().any(unknown))
 }
 
 /// The latest change of each cause, then the latest of the others.

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proptest::test_runner::RngSeed;
+use proptest::test_runner::{Config, RngSeed};
 use quorumscope_story::{Logs, MarkKind, report};
 
 use crate::{etcd, fault, hashicorp, read, rows};
@@ -45,7 +45,8 @@ fn a_file_of_another_cluster_is_left_out() {
 
 #[test]
 fn a_file_of_another_server_is_left_out() {
-    let expected = "a has lines of another cluster in another format (hashicorp/raft log), which are left out; open them on their own.";
+    let expected = "a has lines of another cluster in another format (hashicorp/raft log), which are left out; open \
+                    them on their own.";
     assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
 }
 
@@ -86,9 +87,8 @@ fn a_clock_that_is_set_back_is_marked() {
 fn repeated_lines_are_folded_and_counted() {
     let mut files = etcd();
     let line = |ms: u32| {
-        format!(
-            r#"{{"level":"warn","ts":"2026-12-18T22:53:47.{ms:03}Z","msg":"apply request took too long","took":"{ms}ms"}}"#
-        )
+        let (ts, took) = (format!("2026-12-18T22:53:47.{ms:03}Z"), format!("{ms}ms"));
+        format!(r#"{{"level":"warn","ts":"{ts}","msg":"apply request took too long","took":"{took}"}}"#)
     };
     files[0].1.extend((0..1000).map(|ms| line(ms) + "\n"));
     let story = read(&files);
@@ -110,26 +110,32 @@ fn a_flood_of_elections_keeps_the_latest_and_says_so() {
     assert!(story.marks.len() <= 5000 && report::text(&story).lines().count() < 250);
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(21), failure_persistence: None, ..ProptestConfig::default() })]
+/// A file, a place in it, another place, and what to do there.
+type Mutation = (Index, Index, Index, u8);
 
-    #[test]
-    fn mutated_logs_never_panic_and_keep_their_ids_in_range(sample in 0..4_usize, edits in prop::collection::vec(any::<(Index, Index, Index, u8)>(), 1..200)) {
-        let files = [etcd, hashicorp, || fault("etcd-3.4-text-slow-disk"), || fault("nomad-json-killed")][sample]();
-        let mut files: Vec<(String, Vec<u8>)> = files.into_iter().map(|(name, text)| (name, text.into())).collect();
-        for (file, at, from, byte) in edits {
-            let bytes = &mut files[file.index(3)].1;
-            let (at, from) = (at.index(bytes.len()), from.index(bytes.len()));
-            match byte % 4 {
-                0 => bytes[at] = byte,
-                1 => _ = bytes.splice(at..at, bytes[from..].iter().take(byte.into()).copied().collect::<Vec<_>>()),
-                2 => _ = bytes.splice(at..at, "é".bytes()),
-                _ => bytes[at..].iter_mut().filter(|digit| digit.is_ascii_digit()).take(1).for_each(|digit| *digit = b'0' + byte % 10),
-            }
-        }
-        let story = read(&files);
-        prop_assert!(story.spans.iter().all(|span| span.from <= span.until && (span.lane.0 as usize) < story.lanes.len()));
-        prop_assert!(story.marks.iter().flat_map(|mark| &mark.lines).all(|id| (id.0 as usize) < story.lines.len()));
-        prop_assert!(!report::text(&story).contains(|c: char| c.is_control() && c != '\n'));
+fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
+    let (at, from) = (at.index(bytes.len()), from.index(bytes.len()));
+    let copied: Vec<u8> = bytes[from..].iter().take(byte.into()).copied().collect();
+    let digit = bytes[at..].iter().position(u8::is_ascii_digit).map_or(at, |n| at + n);
+    match byte % 4 {
+        0 => bytes[at] = byte,
+        1 => _ = bytes.splice(at..at, copied),
+        2 => _ = bytes.splice(at..at, "é".bytes()),
+        _ => bytes[digit] = b'0' + byte / 4 % 10,
     }
+}
+
+#[test]
+fn mutated_logs_never_panic_and_keep_their_ids_in_range() {
+    let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];
+    let config = Config { cases: 96, rng_seed: RngSeed::Fixed(21), failure_persistence: None, ..Config::default() };
+    proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {
+        let mut files = Vec::from_iter(samples[sample].iter().cloned().map(|(name, text)| (name, text.into_bytes())));
+        mutations.into_iter().for_each(|mutation| mutate(&mut files[mutation.0.index(3)].1, mutation));
+        let story = read(&files);
+        let (lanes, lines) = (story.lanes.len() as u32, story.lines.len() as u32);
+        prop_assert!(story.spans.iter().all(|span| span.from <= span.until && span.lane.0 < lanes));
+        prop_assert!(story.marks.iter().flat_map(|mark| &mark.lines).all(|id| id.0 < lines));
+        prop_assert!(!report::text(&story).contains(|c: char| c.is_control() && c != '\n'));
+    });
 }

@@ -2,7 +2,7 @@
 
 use quorumscope_story::{Axis, Check, Mark, MarkKind, Story, report};
 
-use crate::{fault, read};
+use crate::{fault, hashicorp, read};
 
 #[test]
 fn the_answer_comes_first_and_its_proof_names_file_and_line() {
@@ -40,4 +40,11 @@ fn a_story_without_leaders_tells_its_check_and_its_steps() {
     let text = report::text(&Story { axis: Axis::Step, marks: vec![step], checks: vec![check], ..Story::default() });
     assert!(text.starts_with("Violated: agreement.\n") && text.contains("is violated at step 3. Two values."));
     assert!(text.contains("Vote") && !text.contains("Leaders"));
+}
+
+#[test]
+fn a_leadership_whose_election_is_missing_has_no_length() {
+    let markdown = report::markdown(&read(&hashicorp()[1..]));
+    assert!(markdown.contains("| 2 | n1 | by 2026-12-18 23:28:50.196 | ? |"));
+    assert!(markdown.contains("| 5 | n2 | 2026-12-18 23:29:21.937 | 11.4 s |"));
 }

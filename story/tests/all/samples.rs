@@ -171,3 +171,12 @@ fn a_quiet_leaders_log_may_begin_with_its_end() {
     let story = read(&keep(&fault("consul-paused"), |line| line.trim_start()[11..19] >= *"22:24:50"));
     assert_eq!(ending(&story, 2), Some((Cause::Paused, true)));
 }
+
+#[test]
+fn the_librarys_lines_alone_tell_a_stop_from_a_kill() {
+    let story = read(&keep(&hashicorp(), |line| line.contains(" raft: ")));
+    assert_eq!(
+        [2, 6].map(|term| ending(&story, term)),
+        [Some((Cause::ProcessEnded, true)), Some((Cause::Shutdown, false))]
+    );
+}
