@@ -34,11 +34,12 @@ check_quorum = false
 [[client]]
 timeout = "500us" # it does not wait for a commit
 attempts = 1
+pause = "10us"
 "#;
 
-const DIFFERENCES: &str = "A new voter catches up as a learner first, and all messages flow meanwhile. dispatch_single \
-    delivers all messages of its link, and a leader sends heartbeats by itself. An expectation that depends on single \
-    messages may fail for these reasons.";
+const DIFFERENCES: &str = "An expectation may fail where the cores differ. Our new leader appends an entry at once, and \
+    votes compare the log's end and not the last signature. A new voter catches up as a learner first. \
+    dispatch_single delivers all messages of its link.";
 
 /// Why the assertions after some point are left out: from there on the two cores rightly differ.
 const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make";

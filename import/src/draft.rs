@@ -15,12 +15,15 @@ pub(crate) const MAX_LANES: usize = 1_024;
 /// How many bytes of a line or a value are kept. An event of a state trace has about 450.
 const MAX_TEXT_BYTES: usize = 600;
 
+/// Lines are counted once for each block of this size. An index of all lines could be larger than its text.
+const BLOCK_BYTES: usize = 256;
+
 /// A story that is being written from documents of one format.
 pub(crate) struct Draft<'a> {
     pub(crate) story: Story,
     documents: &'a [Document],
-    /// Where the lines of each document begin.
-    line_starts: Vec<Vec<u32>>,
+    /// For each document: how many lines have ended before each of its blocks.
+    lines_before: Vec<Vec<usize>>,
     lanes: BTreeMap<String, LaneId>,
     /// The present value of each variable.
     values: BTreeMap<(Option<LaneId>, String), String>,
@@ -32,11 +35,12 @@ impl<'a> Draft<'a> {
     pub(crate) fn new(documents: &'a [Document], axis: Axis) -> Self {
         let formats = documents.iter().take(1).map(|document| document.format.name().to_owned()).collect();
         let files = documents.iter().map(|document| document.name.clone()).collect();
-        let starts = |text: &str| text.match_indices('\n').map(|(at, _)| at as u32 + 1).collect();
+        let count = |before: &mut usize, block| Some(std::mem::replace(before, *before + newlines(block)));
+        let index = |document: &'a Document| document.text.as_bytes().chunks(BLOCK_BYTES).scan(0, count).collect();
         Self {
             story: Story { formats, axis, files, ..Story::default() },
             documents,
-            line_starts: documents.iter().map(|document| starts(&document.text)).collect(),
+            lines_before: documents.iter().map(index).collect(),
             lanes: BTreeMap::new(),
             values: BTreeMap::new(),
             unread: vec![(0, 0); documents.len()],
@@ -63,7 +67,8 @@ impl<'a> Draft<'a> {
         let holds = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
         let Some(file) = self.documents.iter().position(holds) else { return (0, 1) };
         let offset = slice.as_ptr().addr() - self.documents[file].text.as_ptr().addr();
-        (file, self.line_starts[file].partition_point(|start| *start as usize <= offset) as u64 + 1)
+        let within = newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
+        (file, (self.lines_before[file][offset / BLOCK_BYTES] + within) as u64 + 1)
     }
 
     /// Quotes a slice of a document. Two values on one line get two ids, so that each can be outlined alone.
@@ -161,6 +166,10 @@ pub(crate) struct Violation {
     pub(crate) at: At,
     pub(crate) text: String,
     pub(crate) lines: Vec<LineId>,
+}
+
+fn newlines(bytes: &[u8]) -> usize {
+    bytes.iter().filter(|byte| **byte == b'\n').count()
 }
 
 /// Text of bounded length.

@@ -295,6 +295,7 @@ fn ends(f: &str, fault: &str) -> bool {
     let is_pair =
         |(end, begin): (&str, &str)| f.strip_prefix(end).is_some_and(|it| fault.strip_prefix(begin) == Some(it));
     pairs.into_iter().any(is_pair)
+        || f == "recover"
         || (f.starts_with("heal") || f.starts_with("stop-partition")) && fault.contains("partition")
 }
 

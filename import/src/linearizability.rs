@@ -22,7 +22,7 @@ use crate::draft::cut;
 use crate::history::{Action, NIL, Operation, Outcome};
 
 /// The steps of one search. The problem is NP-complete, so the search must end somewhere.
-const MAX_STEPS: u64 = 200_000_000;
+const MAX_STEPS: u64 = 100_000_000;
 
 /// The steps of one search for each of its operations, so that a file of many small registers ends soon, too.
 const MAX_STEPS_PER_OPERATION: u64 = 200_000;
@@ -30,8 +30,8 @@ const MAX_STEPS_PER_OPERATION: u64 = 200_000;
 /// A window begins at every so many writes and is twice as long, so that each two neighbours overlap.
 const WINDOW_WRITES: usize = 16;
 
-/// The steps of the search in a window. It is only a shortcut, and a long history has thousands of windows.
-const MAX_WINDOW_STEPS: u64 = 500_000;
+/// The steps of the search in a window. Windows are only a shortcut: the first one that needs more ends it.
+const MAX_WINDOW_STEPS: u64 = 10_000_000;
 
 /// What a register may hold at first. A history does not say it, and tests use all three.
 const INITIAL_VALUES: [&str; 3] = [NIL, "0", "\"\""];
@@ -46,6 +46,8 @@ enum Finding {
     Fails {
         order: u64,
         is_first: bool,
+        /// It fails after a write, so another initial value does not help.
+        from_any_start: bool,
     },
     Undecided,
     Holds,
@@ -61,7 +63,7 @@ pub(crate) fn check(operations: &[Operation]) -> Check {
     for initial in INITIAL_VALUES.into_iter().filter(|initial| *initial == NIL || seen.contains(initial)) {
         let finding = registers.values().map(|register| judge(register, initial)).min().unwrap_or(Finding::Holds);
         best = best.filter(|(best, _)| *best >= finding).or(Some((finding, initial)));
-        if finding == Finding::Holds {
+        if !matches!(finding, Finding::Fails { from_any_start: false, .. }) {
             break;
         }
     }
@@ -74,7 +76,7 @@ pub(crate) fn check(operations: &[Operation]) -> Check {
             check.text = format!("One order explains all {count} operations that did not fail.");
         }
         Finding::Undecided => check.text = format!("The search for an order of {count} operations ran out of steps."),
-        Finding::Fails { order, is_first } => {
+        Finding::Fails { order, is_first, .. } => {
             check.holds = Some(false);
             explain(&mut check, operations, order);
             check.text += if is_first { "" } else { " An earlier answer may fail, too: the search ran out of steps." };
@@ -114,19 +116,27 @@ fn judge(register: &[&Operation], initial: &str) -> Finding {
     let writes =
         register.iter().copied().filter(|it| matches!(it.action, Some(Action::Write(_))) && answered(it).is_some());
     let anchors: Vec<_> = [None].into_iter().chain(writes.step_by(WINDOW_WRITES).skip(1).map(Some)).collect();
-    let suspect = anchors.iter().enumerate().find_map(|(place, anchor)| {
+    let mut suspect = None;
+    for (place, anchor) in anchors.iter().enumerate() {
         let end = anchors.get(place + 2).and_then(|later| answered((*later)?)).unwrap_or(last);
         let window = |through| search(*anchor, through, MAX_WINDOW_STEPS);
-        matches!(window(end), Verdict::NotLinearizable(_)).then(|| first_failure(up_to(end), window).0)
-    });
+        match window(end) {
+            Verdict::Linearizable => continue,
+            Verdict::NotLinearizable(_) => suspect = Some((first_failure(up_to(end), window).0, anchor.is_some())),
+            Verdict::Undecided => {}
+        }
+        break;
+    }
     // The answers before the suspect must have an order, or else an earlier one is the first to fail.
-    let rest = suspect.map_or(&answers[..], |order| up_to(order).split_last().map_or(&[], |(_, before)| before));
+    let rest = suspect.map_or(&answers[..], |(order, _)| up_to(order).split_last().map_or(&[], |(_, before)| before));
     match (rest.last().map_or(Verdict::Linearizable, |through| whole(*through)), suspect) {
         (Verdict::NotLinearizable(_), _) => {
             let (order, is_first) = first_failure(rest, whole);
-            Finding::Fails { order, is_first }
+            Finding::Fails { order, is_first, from_any_start: false }
         }
-        (verdict, Some(order)) => Finding::Fails { order, is_first: verdict == Verdict::Linearizable },
+        (verdict, Some((order, from_any_start))) => {
+            Finding::Fails { order, is_first: verdict == Verdict::Linearizable, from_any_start }
+        }
         (Verdict::Linearizable, None) => Finding::Holds,
         (Verdict::Undecided, None) => Finding::Undecided,
     }

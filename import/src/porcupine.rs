@@ -196,7 +196,7 @@ fn own_result(partitions: &[&str]) -> Option<Check> {
         all += Json.list(partition, "History").count();
     }
     let text = format!("Porcupine's longest order has {ordered} of {all} operations.");
-    let (name, holds) = ("Porcupine's result".into(), Some(ordered >= all));
+    let (name, holds) = ("Porcupine's own model".into(), Some(ordered >= all));
     (ordered > 0).then_some(Check { name, holds, text, at: None, lines: Vec::new() })
 }
 

@@ -105,11 +105,11 @@ impl Checks {
     pub(crate) fn finish(self, draft: &mut Draft<'_>) {
         self.election_safety.finish(draft);
         if self.members.values().any(|promises| !promises.votes.is_empty()) || self.second_vote.is_some() {
-            draft.check("one vote a term", "No member votes for two candidates in one term.", self.second_vote);
+            draft.check("vote uniqueness", "No member votes for two candidates in one term.", self.second_vote);
         }
-        draft.check("terms never fall", "No member goes back to a lower term.", self.term_falls);
-        draft.check("commit never falls", "No commit index falls while its member runs.", self.commit_falls);
-        draft.check("commit within the log", "No member commits beyond its log.", self.commit_beyond_log);
+        draft.check("term monotonicity", "No member goes back to a lower term.", self.term_falls);
+        draft.check("commit monotonicity", "No commit index falls while its member runs.", self.commit_falls);
+        draft.check("commit bounds", "No member commits beyond its log.", self.commit_beyond_log);
     }
 }
 

@@ -61,22 +61,26 @@ fn a_trace_has_leaders_and_an_arrow_for_a_vote_whose_sending_is_not_traced() {
     assert_eq!((arrows(&story), story.leaders[0].until), (vec![("1", "2"), ("2", "1")], Some(7)));
     assert_eq!(numbers(&story, &story.arrows[1].lines), [5, 7]);
     assert!(story.problems.is_empty() && story.missing.is_empty());
-    assert_eq!(alarms(&open(&trace(2))), ["election safety", "terms never fall"]);
+    assert_eq!(alarms(&open(&trace(2))), ["election safety", "term monotonicity"]);
 }
 
 #[test]
 fn a_scenario_runs_on_our_core_message_by_message_and_its_assertions_count() {
-    let succeeds = |script: &str| {
-        let toml = converted(script, Target::Scenario).expect("it translates").text;
+    let succeeds = |script: &str, more: &str| {
+        let toml = converted(script, Target::Scenario).expect("it translates").text + more;
         let mut run = Run::new(&Scenario::from_toml(&toml).expect("it parses")).expect("it is valid");
         run.run_to_end();
         assert_eq!(run.error(), None);
         run.succeeded()
     };
-    assert!(succeeds(SCENARIO));
-    assert!(!succeeds(&SCENARIO.replace("dispatch_one,c", "drop_pending,c")));
-    assert!(succeeds("nodes,0,1\nconnect,0,1\nperiodic_one,1,110\ndispatch_all\nreplicate,1,x\nassert_is_primary,1"));
-    assert!(!succeeds("nodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1"));
+    assert!(succeeds(SCENARIO, "[[expect]]\nby = \"100ms\"\nstate = { key = \"x\", value = \"first\" }"));
+    assert!(succeeds(SCENARIO, "[[step]]\nexpect = { state = { key = \"x\", value = \"second\" } }"));
+    assert!(!succeeds(&SCENARIO.replace("dispatch_one,c", "drop_pending,c"), ""));
+    assert!(succeeds(
+        "nodes,0,1\nconnect,0,1\nperiodic_one,1,110\ndispatch_all\nreplicate,1,x\nassert_is_primary,1",
+        ""
+    ));
+    assert!(!succeeds("nodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1", ""));
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn the_porcupine_sample_fails_at_its_stale_read_as_json_and_as_html() {
     for (text, line) in [(data.clone(), 1), (page, 4)] {
         let story = open(&text);
         assert_eq!(lanes(&story), ["client 0", "client 1", "client 2", "n1"]);
-        assert_eq!(alarms(&story), ["linearizability", "Porcupine's result"]);
+        assert_eq!(alarms(&story), ["linearizability", "Porcupine's own model"]);
         let found = &story.checks[0];
         assert_eq!((found.at, numbers(&story, &found.lines)), (Some(55_000), vec![line, line]));
         let outlined = story.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));

@@ -39,11 +39,11 @@ fn the_state_trace_has_two_leaders_a_snapshot_a_restart_and_no_alarm() {
 fn each_check_of_a_state_trace_names_the_doctored_line() {
     for (number, old, new, property) in [
         (20, "StateFollower", "StateLeader", "election safety"),
-        (358, r#""state":{"term":2"#, r#""state":{"term":1"#, "terms never fall"),
-        (450, r#""term":1"#, r#""term":0"#, "terms never fall"),
-        (358, r#""commit":9"#, r#""commit":3"#, "commit never falls"),
-        (358, r#""log":9"#, r#""log":8"#, "commit within the log"),
-        (358, r#""MsgVoteResp","term":2"#, r#""MsgVoteResp","term":1"#, "one vote a term"),
+        (358, r#""state":{"term":2"#, r#""state":{"term":1"#, "term monotonicity"),
+        (450, r#""term":1"#, r#""term":0"#, "term monotonicity"),
+        (358, r#""commit":9"#, r#""commit":3"#, "commit monotonicity"),
+        (358, r#""log":9"#, r#""log":8"#, "commit bounds"),
+        (358, r#""MsgVoteResp","term":2"#, r#""MsgVoteResp","term":1"#, "vote uniqueness"),
     ] {
         let story = open(&doctored(number, old, new));
         assert_eq!(alarms(&story), [property], "line {number}");
@@ -60,7 +60,7 @@ fn a_restart_may_take_back_a_term_that_no_other_member_has_heard_of() {
     };
     let (stands, follows) = (event("BecomeCandidate", 5, "Candidate"), event("BecomeFollower", 4, "Follower"));
     assert!(alarms(&open(&[&*stands, &event("InitState", 0, "Follower"), &follows].join("\n"))).is_empty());
-    assert_eq!(alarms(&open(&[stands, follows].join("\n"))), ["terms never fall"]);
+    assert_eq!(alarms(&open(&[stands, follows].join("\n"))), ["term monotonicity"]);
 }
 
 #[test]
