@@ -25,7 +25,7 @@ const sections = {
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
   Protocols: named("raft", "paxos", "byzantine", "hybrid", "traps"),
   Reference: [
-    ...named("scenarios", "trace-files"),
+    ...named("scenarios", "trace-files", "formats"),
     generated.catalogue(),
     generated.rules(),
     generated.javascript(),

@@ -7,15 +7,17 @@ use quorumscope_story::{Axis, SpanKind, Story};
 use serde_json::Value;
 
 use crate::draft::{number, plain, wall_time};
-use crate::raft_trace::{self, Act, Event, Message, MessageKind, Read};
+use crate::raft_trace::{self, Act, Event, Message, MessageKind};
 use crate::reader::Document;
 
 /// Reads the files of one cluster together, because each member may write its own.
 pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     // CCF may trace the arrival of a vote and not its sending.
     let traces_votes = documents.iter().any(|document| document.text.contains("send_request_vote_response"));
-    raft_trace::read(documents, "\"raft_trace\"", |line| {
-        let Some(message) = line.get("msg") else { return line.get("cmd").map(|_| Read::Other) };
+    // Lines without a `msg` repeat the commands of a scenario.
+    let is_event = |line: &str| line.contains("\"raft_trace\"") && line.contains("\"msg\"");
+    raft_trace::read(documents, is_event, |line| {
+        let message = &line["msg"];
         let state = &message["state"];
         let function = message["function"].as_str()?;
         let event = Event {
@@ -28,7 +30,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
             act: act(function, message, traces_votes),
         };
         let step = number(&line["h_ts"]).map(|step| (Axis::Step, step));
-        Some(Read::Event(event, step.or_else(|| Some((Axis::Wall, wall_time(line["h_ts"].as_str()?)?)))))
+        Some((event, step.or_else(|| Some((Axis::Wall, wall_time(line["h_ts"].as_str()?)?)))))
     })
 }
 

@@ -4,14 +4,15 @@ use quorumscope_story::{At, Axis, Story};
 use serde_json::Value;
 
 use crate::draft::{number, plain, wall_time};
-use crate::raft_trace::{self, Act, Event, Message, MessageKind, Read};
+use crate::raft_trace::{self, Act, Event, Message, MessageKind};
 use crate::reader::Document;
 
 /// Reads the files of one cluster together, because each member may write its own.
 pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     // Members between their `InitState` and their first `BecomeFollower`.
     let mut starting = std::collections::BTreeSet::new();
-    let mut story = raft_trace::read(documents, "\"nid\"", |line| {
+    let is_event = |line: &str| line.contains("\"nid\"");
+    let mut story = raft_trace::read(documents, is_event, |line| {
         let event = line.get("event").unwrap_or(line);
         let (name, member) = (event["name"].as_str()?, plain(event.get("nid")?));
         let term: u64 = number(&event["state"]["term"])?;
@@ -29,7 +30,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
             act: act(name, event)?,
             member,
         };
-        Some(Read::Event(event, time(&line["ts"]).map(|at| (Axis::Wall, at))))
+        Some((event, time(&line["ts"]).map(|at| (Axis::Wall, at))))
     })?;
     story.missing.push("A state trace shows no pre-vote messages, and it does not tell learners from voters.".into());
     Ok(story)

@@ -51,13 +51,8 @@ pub(crate) enum MessageKind {
     Other,
 }
 
-/// What a reader makes of the JSON on one line.
-pub(crate) enum Read {
-    /// An event, and its place on this axis if the line tells one.
-    Event(Event, Option<(Axis, At)>),
-    /// The line belongs to the file but is no event.
-    Other,
-}
+/// An event, and its point on an axis if its line tells one.
+pub(crate) type Timed = (Event, Option<(Axis, At)>);
 
 /// An event's place in the story.
 #[derive(Clone, Copy)]
@@ -67,20 +62,19 @@ pub(crate) struct Place {
     pub(crate) line: LineId,
 }
 
-/// Reads all lines that hold `marker`. `read` gives `None` for a damaged one.
+/// Reads all lines that are events. `read` gives `None` for a damaged one.
 pub(crate) fn read(
     documents: &[Document],
-    marker: &str,
-    mut read: impl FnMut(&serde_json::Value) -> Option<Read>,
+    is_event: fn(&str) -> bool,
+    mut read: impl FnMut(&serde_json::Value) -> Option<Timed>,
 ) -> Result<Story, String> {
     let mut draft = Draft::new(documents, Axis::Step);
     let mut events = Vec::new();
     for line in documents.iter().flat_map(|document| document.text.lines()) {
         let json = &line[line.find('{').unwrap_or(0)..];
-        if line.contains(marker) {
+        if is_event(line) {
             match serde_json::from_str(json).ok().and_then(|json| read(&json)) {
-                Some(Read::Event(event, time)) => events.push((event, time, line)),
-                Some(Read::Other) => {}
+                Some((event, time)) => events.push((event, time, line)),
                 None => draft.skip(line),
             }
         } else if json.starts_with('{') && !json.trim_end().ends_with('}') {
