@@ -1,6 +1,6 @@
 // How fast does `quorumscope open` read logs, beside jq? (`cargo xtask bench-logs` calls this.)
 // Records six incidents on five members of real etcd, stretches them to the size asked for, and times both programs on
-// the same files. Speeds are by processor time, which other work on the machine changes little.
+// the same files. Speeds are by processor time. Other work on the machine still lowers them, so use a quiet one.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
