@@ -124,6 +124,7 @@ inTab("a history opens on its violation, with the operations outlined", async (p
 
 inTab("a counterexample goes state by state, with the changed variables marked", async (page) => {
   await open(page, [sample("tlc-two-leaders.json")]);
+  await page.keyboard.press("Home");
   assert.equal(await page.locator(".changed").count(), 0);
   const states = new Set([await page.getByTestId("state").textContent()]);
   for (let step = 1; step < 7; step++) {
@@ -134,6 +135,8 @@ inTab("a counterexample goes state by state, with the changed variables marked",
   assert.equal(states.size, 7);
   assert.equal((await page.getByTestId("state").locator("dd").allTextContents()).join().match(/leader/gi).length, 2);
   const last = await cursor(page);
+  await page.keyboard.press("ArrowRight");
+  assert.equal(await cursor(page), last);
   await page.keyboard.press("ArrowLeft");
   await page.getByRole("button", { name: "Play" }).click();
   await page.getByTestId("cursor").getByText(last).waitFor();

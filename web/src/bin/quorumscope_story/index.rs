@@ -103,7 +103,8 @@ impl Index {
         events.extend(story.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
         events.sort();
 
-        let mut stops = vec![story.begin, story.end];
+        // A story of steps may end after its last step, to give the last state a width.
+        let mut stops = vec![story.begin, if story.axis == Axis::Step { story.begin } else { story.end }];
         stops.extend(events.iter().map(|(at, _)| *at));
         stops.extend(story.spans.iter().map(|span| span.from).chain(story.values.iter().map(|value| value.at)));
         stops.sort();
@@ -131,6 +132,11 @@ impl Lookups {
 
     pub fn name(&self, lane: LaneId) -> &str {
         self.story.lanes.get(lane.0 as usize).map_or("", |lane| &lane.name)
+    }
+
+    /// The last point that the cursor reaches.
+    pub fn last(&self) -> At {
+        self.stop_before(self.story.end.saturating_add(1)).unwrap_or(self.story.end)
     }
 
     pub fn stop_after(&self, at: At) -> Option<At> {

@@ -167,12 +167,11 @@ impl Model {
 }
 
 impl View {
-    /// Opens on the first violation, or else on the whole story. A counterexample opens on its first state.
+    /// Opens on the first violation, or else on the whole story.
     fn new(index: Index, live: bool, width: f64) -> Self {
         let story = &index.story;
         let cursor = if live { story.end } else { story.leaders.first().map_or(story.begin, |first| first.from) };
-        let violation = story.checks.iter().position(|check| check.holds == Some(false));
-        let violation = violation.filter(|_| !live && (story.axis != Axis::Step || !index.violating.is_empty()));
+        let violation = story.checks.iter().position(|check| check.holds == Some(false)).filter(|_| !live);
         let window = Window::whole(story);
         let mut view = Self { index, live, window, cursor, playing: false, selected: None, width, pointers: vec![] };
         violation.into_iter().for_each(|check| view.select(Finding::Check(check)));
@@ -233,7 +232,7 @@ impl View {
             Action::Back => self.rest_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
             Action::TogglePlay => {
                 self.playing = !self.playing;
-                if self.playing && self.cursor >= self.story().end {
+                if self.playing && self.cursor >= self.index.last() {
                     self.seek(At::MIN);
                 }
             }
@@ -265,7 +264,7 @@ impl View {
 
     /// Moves the cursor, and the window if the cursor leaves it.
     fn seek(&mut self, at: At) {
-        self.cursor = at.min(self.story().end).max(self.story().begin);
+        self.cursor = at.min(self.index.last()).max(self.story().begin);
         if !self.window.contains(self.cursor) {
             self.look(self.window.centred(self.cursor as f64));
         }
@@ -286,7 +285,7 @@ impl View {
                 self.cursor.saturating_add((self.window.length() / FRAMES_PER_WINDOW).ceil() as At)
             }
         });
-        self.playing = self.cursor < self.story().end;
+        self.playing = self.cursor < self.index.last();
     }
 
     fn zoom(&mut self, factor: f64, x: Option<f64>) {

@@ -31,7 +31,7 @@ impl Window {
     pub fn whole(story: &Story) -> Self {
         let length = (story.end as f64 - story.begin as f64).max(least(story.axis));
         // A step's label stands to its right.
-        let after = if story.axis == Axis::Step { 0.9 } else { 0.0 };
+        let after = if story.axis == Axis::Step { 0.5 } else { 0.0 };
         let from = story.begin as f64 - length * MARGIN;
         Self { from, until: from + length * (1.0 + 2.0 * MARGIN) + after }
     }

@@ -128,6 +128,9 @@ pub fn headline(story: &Story) -> String {
         return format!("Violated: {}", check.name);
     }
     match story.leaders.len() {
+        0 if !story.checks.is_empty() && story.checks.iter().all(|check| check.holds == Some(true)) => {
+            "Every check holds".into()
+        }
         0 => story.formats.join(", "),
         1 => "One leader was elected".into(),
         2 => "The leader changed once".into(),
@@ -192,7 +195,11 @@ pub fn verdict(check: &Check) -> &'static str {
 pub fn offset(name: &str, clock: Offset) -> String {
     let side = if clock.ahead_us < 0 { "behind" } else { "ahead" };
     let (by, within) = (time::duration(clock.ahead_us.saturating_abs()), time::duration(clock.uncertainty_us));
-    format!("{name}: {by} {side}, ± {within}")
+    match (clock.ahead_us, clock.uncertainty_us) {
+        (0, 0) => format!("{name}: no offset"),
+        (0, _) => format!("{name}: no offset, ± {within}"),
+        _ => format!("{name}: {by} {side}, ± {within}"),
+    }
 }
 
 pub fn files(n: usize) -> String {

@@ -102,7 +102,7 @@ fn events(view: &View, on: &On) -> Html {
 
 fn describe(index: &Index, event: Event) -> (String, &[LineId]) {
     let of = |lane: Option<LaneId>, text: String| match lane.map(|lane| index.name(lane)) {
-        Some(name) if text.split([' ', '\'', ':']).next() != Some(name) => format!("{name}: {text}"),
+        Some(name) if !text.split([' ', '\'', ':', ')']).any(|word| word == name) => format!("{name}: {text}"),
         Some(_) | None => text,
     };
     match event {

@@ -48,7 +48,7 @@ pub fn Picture(Props { view, on }: &Props) -> Html {
             <div class="rows scrolls" tabindex="0" role="group" aria-label={words::LANES}>
                 <div ref={lanes} data-testid="lanes" onpointerdown={pointers.pressed(Surface::Lanes)} onwheel={pointers.wheel()}>
                     { drawn.0.clone() }
-                    if let Some(x) = &cursor { <div class="needle" style={format!("left:{x}px")} /> }
+                    if let Some(x) = &cursor { <div class={classes!("needle", view.playing.then_some("playing"))} style={format!("left:{x}px")} /> }
                 </div>
             </div>
             { transport(view, on) }

@@ -9,6 +9,9 @@ use crate::scene::{self, Area, Bar, Flag, Owner, Row, Scene, Stroke};
 use crate::window::Scale;
 use crate::words;
 
+/// More messages than these are drawn faintly, so that the roles stay readable.
+const FEW_STROKES: usize = 40;
+
 pub fn px(value: f64) -> String {
     let tenths = (value * 10.0).round() as i64;
     format!("{}{}.{}", if tenths < 0 { "-" } else { "" }, tenths.unsigned_abs() / 10, tenths.unsigned_abs() % 10)
@@ -29,7 +32,7 @@ pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
             <g>{ for scene.rows.iter().map(|one| row(index, one, scale)) }</g>
             <path class="drop-line" d={changes} />
             <g>{ for scene.bars.iter().map(bar) }</g>
-            <g>{ for scene.strokes.iter().map(stroke) }</g>
+            <g class={classes!((scene.strokes.len() > FEW_STROKES).then_some("crowded"))}>{ for scene.strokes.iter().map(stroke) }</g>
             <g>{ for scene.flags.iter().map(flag) }</g>
             <g>{ for scene.outlines.iter().map(outline) }</g>
             { breaches(index, scale, scene.height) }
@@ -115,7 +118,7 @@ fn sign(kind: Option<MarkKind>) -> (&'static str, &'static str) {
         Some(MarkKind::Process) => ("process", "m-4.5-4.5h9v9h-9z"),
         Some(MarkKind::Election) => ("election", "m0-6 5.5 6-5.5 6-5.5-6z"),
         Some(MarkKind::Contact) => ("contact", "m0-2.5 3-3 2.5 2.5-3 3 3 3-2.5 2.5-3-3-3 3-2.5-2.5 3-3-3-3 2.5-2.5z"),
-        Some(MarkKind::Slow) => ("slow", "m0-6 6 11h-12z"),
+        Some(MarkKind::Slow) => ("slow", "m0-4 4 8h-8z"),
         Some(MarkKind::Members) => ("joining", "m-2-6h4v4h4v4h-4v4h-4v-4h-4v-4h4z"),
         Some(MarkKind::Snapshot) => ("snapshot", "m-5-5h10v4h-10zm0 5h10v4h-10z"),
         Some(MarkKind::Step) => ("other", "m-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0"),
