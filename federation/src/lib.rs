@@ -9,6 +9,7 @@
 //! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
 //! 3. The state machines: [`cluster`] and [`data`].
 //! 4. [`node`]: a host, a failure detector, and the leader's work.
+//! 5. [`sim`]: the simulation, its checker, and measurements.
 
 // Tests may; other code says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
@@ -21,5 +22,6 @@ pub mod join;
 pub mod node;
 pub mod rules;
 pub mod scheduler;
+pub mod sim;
 pub mod topology;
 pub mod types;

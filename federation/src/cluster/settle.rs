@@ -66,19 +66,19 @@ impl Agent {
 impl ClusterGroup {
     pub(super) fn settle(&mut self) {
         let unsettled = self.state.agents.iter().filter(|(_, agent)| agent.moving.is_some() || agent.lacks().is_some());
-        let unsettled: Vec<AgentId> = unsettled.map(|(id, _)| *id).collect();
+        let unsettled: Vec<_> = unsettled.map(|(id, agent)| (*id, !agent.copies.is_empty())).collect();
         self.state.backlog = false;
         if unsettled.is_empty() {
             return;
         }
-        for id in &unsettled {
+        for (id, _) in unsettled.iter().filter(|(_, has_copies)| *has_copies) {
             self.promote(*id);
             self.advance_move(*id);
         }
         let (mut board, mut placements) = (self.state.board(self.rules), 0);
         // No standby may take the place that a pending agent needs.
         for role in [Role::Holder, Role::Standby] {
-            for id in &unsettled {
+            for (id, _) in &unsettled {
                 while placements < MAX_PLACEMENTS && self.place(*id, role, &mut board) {
                     placements += 1;
                 }

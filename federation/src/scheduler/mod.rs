@@ -128,9 +128,11 @@ pub struct Explanation {
 pub struct Board {
     rules: Rules,
     nodes: BTreeMap<NodeId, Candidate>,
-    /// The usable nodes of each zone and kind, emptiest first.
-    by_load: BTreeMap<(Zone, Kind), BTreeSet<(Reverse<u32>, NodeId)>>,
+    /// The usable nodes of each zone and kind.
+    by_load: BTreeMap<(Zone, Kind), EmptiestFirst>,
 }
+
+type EmptiestFirst = BTreeSet<(Reverse<u32>, NodeId)>;
 
 impl Board {
     /// A board of these nodes.

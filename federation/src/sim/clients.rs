@@ -1,0 +1,118 @@
+//! How do the simulated clients behave?
+//!
+//! A client has one open request. It stays with the host that answered last, so it finds a host that serves too long.
+//! After a timeout, a redirection or a stale read it sends the same request to another host.
+
+use bytes::Bytes;
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
+
+use super::machine::Packet;
+use super::world::{Due, OUTSIDE, World};
+use crate::node::{Message, Reply, Request};
+use crate::types::{AgentId, Resources};
+
+const TIMEOUT: Span = Span::from_millis(400);
+const AFTER_REFUSAL: Span = Span::from_millis(50);
+const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub id: ClientId,
+    pub agent: AgentId,
+    /// When its last answered request began.
+    pub served: Option<Time>,
+    reads_ppm: u32,
+    number: RequestNumber,
+    open: Option<(Request, Time)>,
+    host: NodeId,
+    /// The host that the last reply named.
+    hint: Option<NodeId>,
+    timer: Time,
+}
+
+impl World<'_> {
+    pub fn add_clients(&mut self) {
+        for (place, &(agent, reads_ppm)) in self.script.clients.iter().enumerate() {
+            let (id, number, host) = (ClientId(place as u64 + 1), RequestNumber(0), self.host_after(OUTSIDE));
+            self.clients.push(Client {
+                id,
+                agent,
+                served: None,
+                reads_ppm,
+                number,
+                open: None,
+                host,
+                hint: None,
+                timer: self.now,
+            });
+            self.set_timer(place, Span::from_millis(1_600));
+        }
+    }
+
+    pub fn on_client_timer(&mut self, place: usize) {
+        if self.clients[place].timer != self.now {
+            return;
+        }
+        let next = self.host_after(self.clients[place].host);
+        let client = &mut self.clients[place];
+        let hint = client.hint.take();
+        if client.open.is_some() {
+            client.host = hint.unwrap_or(next);
+        }
+        let (request, _) = client.open.get_or_insert_with(|| {
+            client.number.0 += 1;
+            let read = self.rng.chance_ppm(client.reads_ppm);
+            let bytes =
+                if read { Bytes::new() } else { Bytes::copy_from_slice(&(1 + self.rng.below(9)).to_le_bytes()) };
+            let request = Request { agent: client.agent, client: client.id, number: client.number, read, bytes };
+            self.observer.borrow_mut().checker.invoked(&request);
+            (request, self.now)
+        });
+        let (host, packet) = (client.host, Packet::Node(Message::Request(request.clone())));
+        self.send(OUTSIDE, host, packet);
+        self.set_timer(place, TIMEOUT);
+    }
+
+    pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
+        let place = (id.0 as usize).wrapping_sub(1);
+        let Some(client) =
+            self.clients.get_mut(place).filter(|client| client.open.is_some() && client.number == number)
+        else {
+            return;
+        };
+        let wait = match reply {
+            Reply::Answered { seq, stale: false, .. } => {
+                client.served = client.open.take().map(|(_, began)| began);
+                self.observer.borrow_mut().checker.completed((id, number), *seq);
+                self.coverage.answers += 1;
+                self.rng.span(THINKING)
+            }
+            Reply::Answered { .. } => {
+                self.coverage.stale_reads += 1;
+                AFTER_REFUSAL
+            }
+            Reply::Elsewhere(holder) => {
+                // Hosts with old views may name each other, so a client sometimes ignores the hint.
+                client.hint = holder.filter(|_| self.rng.below(4) > 0);
+                AFTER_REFUSAL
+            }
+            Reply::Overloaded | Reply::TooLarge => AFTER_REFUSAL,
+        };
+        self.set_timer(place, wait);
+    }
+
+    fn set_timer(&mut self, place: usize, wait: Span) {
+        self.clients[place].timer = self.now + wait;
+        self.at(self.now + wait, Due::Client(place));
+    }
+
+    /// The next node that has any capacity.
+    fn host_after(&self, node: NodeId) -> NodeId {
+        let count = self.machines.len();
+        let hosts = |place: &usize| {
+            self.script.founders.get(*place).is_none_or(|(_, capacity)| *capacity != Resources::default())
+        };
+        let place = (0..count).map(|step| (node.0 as usize + step) % count).find(hosts);
+        NodeId(place.unwrap_or(0) as u32 + 1)
+    }
+}

@@ -1,0 +1,145 @@
+//! Scripts from seeds: heavy faults, and moves whose ends are killed.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::named::{self, SOURCE, TARGET, agent, room};
+use super::script::{Action, Disturbance, FOREVER, Nodes, Script, Traffic, When};
+use crate::cluster::{Mode, Spec};
+use crate::node::Step;
+use crate::topology::Topology;
+use crate::types::{AgentId, Zone};
+
+struct Dice(Rng);
+
+impl Dice {
+    fn number(&mut self, low: u32, high: u32) -> u32 {
+        low + self.0.below((high - low + 1).into()) as u32
+    }
+
+    fn one_in(&mut self, count: u32) -> bool {
+        self.number(1, count) == 1
+    }
+
+    fn millis(&mut self, low: u64, high: u64) -> Span {
+        self.0.span((Span::from_millis(low), Span::from_millis(high)))
+    }
+
+    fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+        choices[self.0.below(N as u64) as usize]
+    }
+
+    /// Shorter than a verdict takes, or long enough for a confirmation.
+    fn length(&mut self) -> Span {
+        if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
+    }
+
+    fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+        use Traffic::{Any, Commands, Control, Data, Probes, Views};
+        let all = (2 << nodes) - 1;
+        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
+        // A node that still hears its clients can do the most harm.
+        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
+        let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
+        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
+        let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
+        let both_ways = !self.one_in(3);
+        Disturbance { from: Nodes(from), to: Nodes(to), both_ways, traffic, delay, lasts: self.length() }
+    }
+
+    /// A third of the actions aim at `home`, where the first agent has its data.
+    fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
+        let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
+        let agent = AgentId(self.number(1, agents).into());
+        match self.number(1, 40) {
+            1..=6 => Action::Crash(node, self.length()),
+            7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
+            12..=23 => Action::Disturb(self.disturbance(nodes, node)),
+            24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
+            26..=36 => Action::Migrate(agent, self.one_in(3).then_some(node), self.pick([Mode::Live, Mode::StopStart])),
+            37..=38 => Action::Abort(agent),
+            // n1 issues the tokens.
+            39 if node.0 > 1 && self.one_in(2) => Action::Quarantine(node),
+            _ => Action::Join { stolen: self.one_in(4) },
+        }
+    }
+}
+
+/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds.
+#[must_use]
+pub fn heavy(seed: u64) -> Script {
+    let mut dice = Dice(Rng::new(seed, 2));
+    let (nodes, agents) = (dice.number(4, 7), dice.number(1, 4));
+    let voters = if nodes > 4 && dice.one_in(5) { 5 } else { 3 };
+    let first_data_voter = dice.number(1, nodes - 2);
+    let spec = |number| {
+        let (zone, data) = (dice.one_in(3).then_some(Zone(1)), vec![NodeId(dice.number(1, nodes + 3))]);
+        let related = vec![AgentId(dice.number(1, 8).into())];
+        Spec {
+            need: room(dice.pick([1, 1, 2])),
+            replicas: dice.pick([1, 1, 1, 2, 3]),
+            zone,
+            data,
+            related,
+            ..agent(number)
+        }
+    };
+    let mut specs: Vec<Spec> = (1..=agents).map(spec).collect();
+    let home = NodeId(nodes);
+    specs[0].data = vec![home];
+    let step = |_| {
+        let time = Time(0) + dice.millis(2_000, 14_000);
+        let when =
+            if dice.one_in(6) { When::Step(dice.pick(Step::ALL), dice.millis(0, 10), time) } else { When::At(time) };
+        (when, dice.action(nodes, agents, home))
+    };
+    let steps = (0..8 + seed % 13).map(step).collect();
+    Script {
+        seed,
+        founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
+        cluster_voters: (1..=voters).map(NodeId).collect(),
+        data_voters: (first_data_voter..first_data_voter + 3).map(NodeId).collect(),
+        topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
+        latency: (Span(200), dice.millis(1, 40)),
+        loss_ppm: dice.pick([0, 5_000, 30_000]),
+        drift: true,
+        agents: specs,
+        // The first agent has a writer and a reader, which may stay with different hosts.
+        clients: vec![(AgentId(1), 0), (AgentId(1), 1_000_000), (AgentId(agents.into()), 500_000)],
+        steps,
+        promise: None,
+    }
+}
+
+/// The steps at which a move's source and its target are killed.
+pub type Kills = (Option<Step>, Option<Step>);
+
+/// Either end at each step, and both ends at each pair of steps: 48 cases.
+pub fn kills() -> impl Iterator<Item = Kills> {
+    let choices = || core::iter::once(None).chain(Step::ALL.map(Some));
+    choices().flat_map(move |source| choices().map(move |target| (source, target))).skip(1)
+}
+
+/// One move with these kills. The seed draws the mode, the exact moments, the restarts, and whether the ends vote.
+///
+/// The first kill may prevent the step of the second. That kill then falls into the recovery.
+#[must_use]
+pub fn migration(seed: u64, (source, target): Kills) -> Script {
+    let mut dice = Dice(Rng::new(seed, 3));
+    let begin = Time(0) + dice.millis(2_000, 2_300);
+    let mut steps =
+        vec![(When::At(begin), Action::Migrate(AgentId(1), Some(TARGET), dice.pick([Mode::Live, Mode::StopStart])))];
+    for (node, step) in [(SOURCE, source), (TARGET, target)] {
+        let delay = if dice.one_in(3) { Span(0) } else { dice.millis(0, 12) };
+        let lasts = if dice.one_in(4) { FOREVER } else { dice.millis(20, 4_000) };
+        let latest = begin + dice.millis(1_000, 4_000);
+        steps.extend(step.map(|step| (When::Step(step, delay, latest), Action::Crash(node, lasts))));
+    }
+    let mut script = Script { seed, steps, drift: true, topology: Some(Topology::HubAndSpoke), ..named::calm() };
+    if dice.one_in(2) {
+        let (first, second) = dice.pick([(SOURCE, TARGET), (TARGET, SOURCE)]);
+        (script.cluster_voters, script.data_voters) =
+            (vec![NodeId(1), NodeId(2), first], vec![NodeId(2), NodeId(3), second]);
+    }
+    script
+}

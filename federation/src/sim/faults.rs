@@ -1,0 +1,153 @@
+//! How does the world carry out a script's steps?
+
+use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
+use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span};
+
+use super::machine::{Machine, Packet};
+use super::script::{Action, FOREVER, Script, When};
+use super::tell::Line;
+use super::world::{Due, OUTSIDE, World};
+use crate::cluster::Command;
+use crate::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
+use crate::node::{Ask, Config, Group, Step};
+use crate::topology::DRIFT_PPM;
+use crate::types::{AgentId, Kind, Profile, Resources, Zone, encode};
+
+/// The keys of a simulation are no secret.
+fn signer(node: NodeId) -> Ed25519Signer {
+    Ed25519Signer::new(Identity::Node(node), Hash256::of(&node.0.to_le_bytes()).0)
+}
+
+fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
+    let kind = if script.cluster_voters.contains(&node) { Kind::Voter } else { Kind::Observer };
+    Applicant {
+        node,
+        key: signer(node).public_key(),
+        profile: Profile { zone, kind, capacity },
+        permissions: Permissions::ALL,
+    }
+}
+
+pub(super) fn genesis(script: &Script) -> Genesis {
+    let founders = (1..).map(NodeId).zip(&script.founders).map(|(node, machine)| applicant(script, node, *machine));
+    Genesis { nonce: script.seed, founders: founders.collect(), topology: script.topology }
+}
+
+impl World<'_> {
+    pub fn add_machine(&mut self, application: Option<Box<Application>>) {
+        let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
+        let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
+        let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
+        // Drift does the most harm at its bounds.
+        let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.rng.below(3) } else { 1 };
+        self.machines
+            .push(Machine::new(Config { id, cluster_voters, data_voters, application, timing, rules, runtime }, rate));
+        let start = self.now + self.rng.span((Span(0), timing.detection.probe));
+        self.at(start, Due::Start(id));
+    }
+
+    /// The operator asks for the script's agents until they exist.
+    pub fn spawn(&mut self) {
+        if self.observer.borrow().checker.cluster.agents.len() < self.script.agents.len() {
+            self.operate(&Command::Spawn(self.script.agents.clone()));
+        }
+    }
+
+    /// Starts the delay of each action that waits for this step.
+    pub fn trigger(&mut self, step: Step) {
+        for place in 0..self.steps.len() {
+            if let Some((when, _)) = &mut self.steps[place]
+                && let When::Step(awaited, delay, _) = *when
+                && awaited == step
+            {
+                *when = When::At(self.now + delay);
+                self.coverage.faults_at_steps += 1;
+                self.at(self.now + delay, Due::Step(place));
+            }
+        }
+    }
+
+    pub fn on_step(&mut self, place: usize) {
+        let Some((_, action)) = self.steps.get_mut(place).and_then(Option::take) else { return };
+        self.note(Line::Did(action));
+        let now = self.now;
+        let lasts = match action {
+            Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
+            Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
+            Action::Disturb(_)
+            | Action::Jump(..)
+            | Action::Migrate(..)
+            | Action::Abort(_)
+            | Action::Quarantine(_)
+            | Action::Join { .. } => Span(0),
+        };
+        self.calm = self.calm.max(now + if lasts == FOREVER { Span(0) } else { lasts });
+        match action {
+            Action::Crash(node, lasts) => {
+                let Some(machine) = self.machine(node) else { return };
+                (machine.node, machine.gone) = (None, machine.gone || lasts == FOREVER);
+                if !machine.gone {
+                    self.at(now + lasts, Due::Start(node));
+                }
+            }
+            Action::Pause { node, lasts, timers_first } => {
+                self.machine(node)
+                    .into_iter()
+                    .for_each(|machine| machine.paused = (machine.paused.0.max(now + lasts), timers_first));
+            }
+            Action::Disturb(fault) => {
+                self.disturbances.retain(|(_, end)| now < *end);
+                self.disturbances.push((fault, now + fault.lasts));
+                for (node, machine) in (1..).map(NodeId).zip(&mut self.machines) {
+                    machine.gone |= fault.lasts == FOREVER && fault.from.contains(node);
+                }
+            }
+            Action::Jump(node, millis) => {
+                self.machine(node).into_iter().for_each(|machine| machine.wall_offset += i64::from(millis) * 1_000)
+            }
+            Action::Migrate(agent, to, mode) => {
+                self.operate_on(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
+            }
+            Action::Abort(agent) => self.operate_on(agent, |epoch| Command::Abort(agent, epoch)),
+            Action::Quarantine(node) => self.operate(&Command::Quarantine(node)),
+            Action::Join { stolen } => self.join(stolen),
+        }
+    }
+
+    fn operate_on(&mut self, agent: AgentId, command: impl FnOnce(crate::types::Epoch) -> Command) {
+        let epoch = self.observer.borrow().checker.cluster.agents.get(&agent).map(|agent| agent.epoch);
+        self.operate(&command(epoch.unwrap_or_default()));
+    }
+
+    /// The operator knows the latest leader, and asks once.
+    fn operate(&mut self, command: &Command) {
+        let leaders = (1..)
+            .map(NodeId)
+            .zip(&self.machines)
+            .filter_map(|(id, machine)| Some((machine.leads(Group::Cluster)?, id)));
+        if let Some((_, leader)) = leaders.max() {
+            let ask = Ask {
+                group: Group::Cluster,
+                start: Incarnation(1),
+                number: RequestNumber(1),
+                read: false,
+                bytes: encode(command),
+            };
+            self.send(OUTSIDE, leader, Packet::Ask(ask));
+        }
+    }
+
+    fn join(&mut self, stolen: bool) {
+        let (node, issuer) = (NodeId(self.machines.len() as u32 + 1), NodeId(1));
+        let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
+        let expires = first.now(self.now).wall + Span::from_secs(3_600);
+        let grant = Grant { cluster: self.genesis.id(), issuer, expires, permissions: Permissions::ALL };
+        let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
+        let token = Token::issue(grant, &signer(issuer), secret);
+        let application = token.redeem(if stolen { [0; 32] } else { secret }, applicant(self.script, node, *like));
+        self.add_machine(Some(Box::new(application)));
+        self.machine(node).into_iter().for_each(|machine| machine.gone = stolen);
+        self.observer.borrow_mut().checker.invited.extend((!stolen).then_some(node));
+        self.calm = self.calm.max(self.now + Span::from_secs(2));
+    }
+}

@@ -1,0 +1,248 @@
+//! What runs on one simulated machine?
+//!
+//! One process has a [`Node`] and, on a voter, the core's Raft in the core's executor. A crash keeps only the stores. A
+//! write is durable at once: the laboratory tests Raft against slow and lossy disks.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use quorumscope_core::entry::Entry;
+use quorumscope_core::executor::{Executor, Machine as StateMachine, Output};
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Applied, Input, Protocol, Role};
+use quorumscope_core::protocols::raft::{self, AllOn, Raft};
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{
+    ClientId, Digest, Incarnation, Mono, NodeId, Now, RequestNumber, Span, Term, Time, Wall,
+};
+use serde::Serialize;
+
+use super::check::{Checker, Invariant};
+use crate::cluster::{ClusterGroup, Decision};
+use crate::data::DataGroup;
+use crate::node::{Ask, Config, Effect, Group, Message, Node, Reply};
+
+type RaftMessage = <Raft as Protocol>::Message;
+type Store = DiskImage<<Raft as Protocol>::Hard>;
+
+/// What travels on the network.
+#[derive(Clone, Debug, Serialize)]
+pub(super) enum Packet {
+    Node(Message),
+    /// A voter's [`Message::Told`].
+    Told(Group, Message),
+    Ask(Ask),
+    Raft(Group, RaftMessage),
+    Reply(ClientId, RequestNumber, Reply),
+}
+
+/// What all replicas of a run report to.
+#[derive(Debug)]
+pub(super) struct Observer {
+    pub checker: Checker,
+    /// The decisions that the world has not taken yet.
+    pub decisions: Vec<Decision>,
+}
+
+/// A group's state machine that shows each applied entry to the observer.
+#[derive(Clone, Debug)]
+pub(super) enum Observed {
+    Cluster(Box<ClusterGroup>, Rc<RefCell<Observer>>),
+    Data(DataGroup, Rc<RefCell<Observer>>),
+}
+
+impl StateMachine for Observed {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        match self {
+            Self::Cluster(group, observer) => {
+                let (applied, mut observer) = (group.apply(entry), observer.borrow_mut());
+                if observer.checker.cluster_applied(group.state()) {
+                    observer.decisions.extend_from_slice(group.decisions());
+                }
+                applied
+            }
+            Self::Data(group, observer) => {
+                let applied = group.apply(entry);
+                observer.borrow_mut().checker.data_applied(entry, group);
+                applied
+            }
+        }
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        self.inner().read(query)
+    }
+
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        self.inner().snapshot(ranges)
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        match self {
+            Self::Cluster(group, _) => group.restore(snapshot),
+            Self::Data(group, _) => group.restore(snapshot),
+        }
+    }
+
+    fn next_expiry(&self) -> Option<Wall> {
+        self.inner().next_expiry()
+    }
+}
+
+impl Observed {
+    fn inner(&self) -> &dyn StateMachine {
+        match self {
+            Self::Cluster(group, _) => &**group,
+            Self::Data(group, _) => group,
+        }
+    }
+}
+
+/// What the steps of a process produce.
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    pub packets: Vec<(NodeId, Packet)>,
+    pub effects: Vec<Effect>,
+    pub broken: Option<(Invariant, String)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Machine {
+    config: Config,
+    starts: Incarnation,
+    /// The process, while it runs.
+    pub node: Option<Node>,
+    /// Its replica of each group. After a crash only the store counts.
+    replicas: [Option<Box<Executor<Raft, Observed>>>; 2],
+    /// Microseconds of its monotonic clock in a true second.
+    rate: u64,
+    pub wall_offset: i64,
+    /// The end of its pause, and whether its timers then run first.
+    pub paused: (Time, bool),
+    /// The earliest wake-up in the queue.
+    pub wake: Option<Time>,
+    /// It will never be up again.
+    pub gone: bool,
+}
+
+impl Machine {
+    pub fn new(config: Config, rate: u64) -> Self {
+        let (replicas, paused) = ([None, None], (Time(0), false));
+        Self {
+            config,
+            starts: Incarnation(0),
+            node: None,
+            replicas,
+            rate,
+            wall_offset: 0,
+            paused,
+            wake: None,
+            gone: false,
+        }
+    }
+
+    pub fn now(&self, time: Time) -> Now {
+        // Wall clocks begin late enough to jump back.
+        let wall = Wall((time.0 + (1 << 40)).saturating_add_signed(self.wall_offset));
+        Now { mono: Mono(time.0 * self.rate / 1_000_000), wall }
+    }
+
+    /// Starts a process from the stores. `blank` has the first state of each group.
+    pub fn start(&mut self, time: Time, blank: &[Observed; 2], seed: u64) {
+        let (id, now) = (self.config.id, self.now(time));
+        self.starts.0 += 1;
+        self.node = Some(Node::start(self.config.clone(), self.starts, now.mono));
+        let voters = [&self.config.cluster_voters, &self.config.data_voters];
+        for (salt, ((replica, voters), blank)) in (0..).zip(self.replicas.iter_mut().zip(voters).zip(blank)) {
+            if voters.contains(&id) {
+                let formatted = || Store::formatted(salt + 1, id, Membership::of(voters.clone()));
+                let mut store = replica.as_ref().map_or_else(formatted, |old| old.image().clone());
+                store.incarnation = self.starts;
+                *replica =
+                    Some(Box::new(Executor::recover(&settings(voters), id, store, blank.clone(), seed ^ salt, now)));
+            }
+        }
+    }
+
+    /// The true time of its next deadline.
+    pub fn deadline(&self) -> Option<Time> {
+        let raft = self.replicas.iter().flatten().filter_map(|replica| replica.next_deadline());
+        let earliest = raft.fold(self.node.as_ref()?.next_tick(), Mono::min);
+        Some(Time((earliest.0 * 1_000_000).div_ceil(self.rate)))
+    }
+
+    /// The term in which it leads a group.
+    pub fn leads(&self, group: Group) -> Option<Term> {
+        let raft = self.replicas[group as usize].as_ref().filter(|_| self.node.is_some())?.protocol();
+        (raft.role() == Role::Leader).then(|| raft.current_term())
+    }
+
+    pub fn on_wake(&mut self, time: Time, out: &mut Outbox) {
+        let now = self.now(time);
+        for group in [Group::Cluster, Group::Data] {
+            if self.replicas[group as usize]
+                .as_ref()
+                .and_then(|replica| replica.next_deadline())
+                .is_some_and(|due| due <= now.mono)
+            {
+                self.step(now, group, Input::DeadlineReached, out);
+            }
+        }
+        if let Some(node) = self.node.as_mut().filter(|node| node.next_tick() <= now.mono) {
+            node.tick(now.mono, &mut out.effects);
+            self.lead(now, out);
+        }
+    }
+
+    pub fn on_packet(&mut self, time: Time, from: NodeId, packet: Packet, out: &mut Outbox) {
+        let now = self.now(time);
+        let Some(node) = &mut self.node else { return };
+        match packet {
+            Packet::Node(message) | Packet::Told(_, message) => node.receive(now.mono, from, message, &mut out.effects),
+            Packet::Ask(ask) => self.step(now, ask.group, ask.input(from), out),
+            Packet::Raft(group, message) => self.step(now, group, Input::Receive { from, message }, out),
+            Packet::Reply(..) => {}
+        }
+    }
+
+    fn step(&mut self, now: Now, group: Group, input: Input<RaftMessage>, out: &mut Outbox) {
+        let Some(replica) = &mut self.replicas[group as usize] else { return };
+        let committed = replica.protocol().commit_index();
+        let stepped = replica.step(now, input, |output| match output {
+            Output::Send(to, message) => out.packets.push((to, Packet::Raft(group, message))),
+            Output::Answer(client, number, outcome) => {
+                let (to, told) = Message::told(client, number, outcome);
+                out.packets.push((to, Packet::Told(group, told)));
+            }
+            Output::Operator(_) | Output::Note(_) => {}
+        });
+        if let Err(broken) = stepped {
+            out.broken = Some((Invariant::RaftRuns, broken.to_string()));
+        }
+        if group == Group::Cluster && replica.protocol().commit_index() > committed {
+            self.lead(now, out);
+        }
+    }
+
+    fn lead(&mut self, now: Now, out: &mut Outbox) {
+        let leads = self.leads(Group::Cluster).is_some();
+        if let (Some(node), Some(replica)) = (&mut self.node, &self.replicas[Group::Cluster as usize])
+            && let Observed::Cluster(group, _) = replica.machine()
+        {
+            node.lead(now, leads.then(|| group.state()), &mut out.effects);
+        }
+    }
+}
+
+/// Snapshots are frequent, so that short runs restore and transfer them.
+fn settings(voters: &[NodeId]) -> raft::Config {
+    raft::Config {
+        election_timeout: (Span::from_millis(300), Span::from_millis(600)),
+        heartbeat: Span::from_millis(100),
+        snapshots: raft::Snapshots { threshold: 32, retained_entries: 4, ..raft::Snapshots::default() },
+        ..raft::Config::new(voters.to_vec(), AllOn)
+    }
+}

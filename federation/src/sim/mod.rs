@@ -1,0 +1,194 @@
+//! A seeded simulation of a whole federation.
+//!
+//! Both groups are the core's Raft. The network loses, repeats, delays and cuts. Nodes crash and pause, clocks drift and
+//! jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
+//!
+//! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
+
+mod check;
+mod clients;
+pub mod draw;
+mod faults;
+mod machine;
+pub mod measure;
+pub mod named;
+pub mod script;
+mod tell;
+#[cfg(test)]
+mod tests;
+mod world;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::types::{Digest, Time};
+
+pub use check::Invariant;
+pub use script::Script;
+pub use tell::Line;
+
+use crate::agent::{Change, Fault, Runtime, State};
+use crate::cluster::{Choice, Decision, Role};
+use crate::node::Event;
+use crate::rules::Rules;
+use crate::types::Epoch;
+
+/// How a script runs.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Which guards hold.
+    pub rules: Rules,
+    /// Whether the report has a time line.
+    pub tell: bool,
+    /// It runs the program `counter`. The default is a twin in Rust, which gives the same run in less time.
+    pub runtime: Arc<dyn Runtime>,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { rules: Rules::default(), tell: false, runtime: Arc::new(Counter) }
+    }
+}
+
+#[derive(Debug)]
+struct Counter;
+
+impl Runtime for Counter {
+    fn call(&self, _program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+        let number = |bytes: &Bytes| bytes[..].try_into().ok().map(u64::from_le_bytes);
+        let (key, added) = (Bytes::from_static(b"count"), number(request));
+        let count = state.get(&key).and_then(number).unwrap_or(0).wrapping_add(added.unwrap_or(0));
+        let count = Bytes::copy_from_slice(&count.to_le_bytes());
+        Ok((count.clone(), Change(added.map(|_| (key, Some(count))).into_iter().collect())))
+    }
+}
+
+/// A broken invariant. It ends the run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this does not hold: {invariant} ({detail})")]
+pub struct Violation {
+    /// The invariant.
+    pub invariant: Invariant,
+    /// What happened.
+    pub detail: String,
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The first broken invariant.
+    pub violation: Option<Violation>,
+    /// The time of the violation, or the time at which the cluster had settled.
+    pub ended: Time,
+    /// A digest of all that both groups have applied.
+    pub digest: Digest,
+    /// What has happened how often.
+    pub coverage: Coverage,
+    /// The time line, if the options ask for it.
+    pub lines: Vec<(Time, Line)>,
+}
+
+macro_rules! coverage {
+    ($(#[doc = $doc:literal] $counter:ident,)*) => {
+        /// Counters that show that a sweep was not idle.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        pub struct Coverage {
+            $(#[doc = $doc] pub $counter: u64,)*
+        }
+
+        impl Coverage {
+            /// Each counter with its name.
+            #[must_use]
+            pub fn counters(&self) -> Vec<(String, u64)> {
+                vec![$((stringify!($counter).replace('_', " "), self.$counter)),*]
+            }
+
+            /// Adds the counters of another run.
+            pub fn add(&mut self, other: &Self) {
+                $(self.$counter += other.$counter;)*
+            }
+        }
+    };
+}
+
+coverage! {
+    /// Simulated events.
+    events,
+    /// Answers that reached their client.
+    answers,
+    /// Accepted records.
+    records,
+    /// Reads that a host without a lease marked as stale.
+    stale_reads,
+    /// Suspicions in the log.
+    suspicions,
+    /// Suspicions that the node refuted.
+    refutations,
+    /// Suspicions that the leader confirmed.
+    confirmations,
+    /// Agents that got a holder after losing one.
+    recoveries,
+    /// Those of them that went to a standby or a target.
+    promotions,
+    /// Agents that found no node.
+    pending,
+    /// Moves that reached step 4.
+    moves_done,
+    /// Aborted moves.
+    moves_aborted,
+    /// Commands that the data group refused for their epoch.
+    fenced,
+    /// Nodes that joined by a token.
+    joins,
+    /// Nodes that were put in quarantine.
+    quarantines,
+    /// Faults that a step of a move set off.
+    faults_at_steps,
+}
+
+impl Coverage {
+    fn count(&mut self, line: &Line) {
+        let counter = match line {
+            Line::Node(_, Event::Fenced(..)) => &mut self.fenced,
+            Line::Did(_) | Line::Node(..) | Line::Refused(_) => return,
+            Line::Decided(decision) => match decision {
+                Decision::Joined(_) => &mut self.joins,
+                Decision::Suspected(_) => &mut self.suspicions,
+                Decision::Quarantined(_) => &mut self.quarantines,
+                Decision::Refuted(_) => &mut self.refutations,
+                Decision::Confirmed(_) => &mut self.confirmations,
+                Decision::Placed { role: Role::Holder, epoch, choice, .. } if *epoch > Epoch(1) => {
+                    self.promotions += u64::from(matches!(choice, Choice::Promoted(_)));
+                    &mut self.recoveries
+                }
+                Decision::Pending(..) => &mut self.pending,
+                Decision::Resumed(..) => &mut self.moves_done,
+                Decision::Aborted(..) => &mut self.moves_aborted,
+                Decision::Up(..) | Decision::Placed { .. } | Decision::Reported(..) => return,
+            },
+        };
+        *counter += 1;
+    }
+}
+
+/// Runs a script until an invariant breaks or the cluster has settled after the last fault.
+#[must_use]
+pub fn run(script: &Script, options: &Options) -> Report {
+    let mut world = world::World::new(script, options);
+    world.run_until(Time(u64::MAX));
+    world.report()
+}
+
+/// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
+#[must_use]
+pub fn shrink(mut script: Script, options: &Options) -> Script {
+    let broken = |script: &Script| run(script, options).violation.map(|violation| violation.invariant);
+    let Some(invariant) = broken(&script) else { return script };
+    for place in (0..script.steps.len()).rev() {
+        let step = script.steps.remove(place);
+        if broken(&script) != Some(invariant) {
+            script.steps.insert(place, step);
+        }
+    }
+    script
+}

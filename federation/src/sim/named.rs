@@ -1,0 +1,190 @@
+//! The written scripts: four examples, and the witness of each rule.
+//!
+//! All begin alike. n1 to n3 vote in both groups and host nothing. n4 to n6 host, one in each zone. The counter a1 runs
+//! on n4, with one client that writes and one that reads.
+
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::check::{Invariant, PROGRAM};
+use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
+use crate::cluster::{Mode, Spec};
+use crate::node::Step;
+use crate::rules::Rule;
+use crate::types::{AgentId, Resources, Zone};
+
+pub(super) const SOURCE: NodeId = NodeId(4);
+pub(super) const TARGET: NodeId = NodeId(5);
+const AGENT: AgentId = AgentId(1);
+const VOTERS: &[u32] = &[1, 2, 3];
+const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
+
+/// The names of the examples.
+pub const EXAMPLES: [&str; 4] = ["host-lost", "zone-lost", "live-move", "target-lost"];
+
+/// The example of this name, or the witness of the rule of this name.
+#[must_use]
+pub fn script(name: &str) -> Option<Script> {
+    let live = at(2_000, Action::Migrate(AGENT, None, Mode::Live));
+    Some(match name {
+        "host-lost" => with([at(3_000, Action::Crash(SOURCE, FOREVER))]),
+        "zone-lost" => Script {
+            agents: vec![Spec { replicas: 2, ..agent(1) }, agent(2)],
+            ..with([NodeId(1), SOURCE].map(|node| at(3_000, Action::Crash(node, FOREVER))))
+        },
+        "live-move" => with([live]),
+        "target-lost" => {
+            with([live, (When::Step(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
+        }
+        _ => witness(name.parse().ok()?).0,
+    })
+}
+
+/// A script that passes with all rules, and the invariant that it breaks without this one.
+#[must_use]
+pub fn witness(rule: Rule) -> (Script, Invariant) {
+    // The source loses the cluster group, but reaches the data group and its clients.
+    let zombie = [cut(3_000, Traffic::Control, 6_000)];
+    // The data group accepts a record, its answer is lost, and the host dies.
+    let lost_answer = [lose(3_000, VOTERS, &[4], Traffic::Data, 1_000), at(4_000, Action::Crash(SOURCE, FOREVER))];
+    match rule {
+        Rule::LearnCapped => {
+            let stutter = (0..16).map(|round| pause(2_000 + round * 1_250, SOURCE, 1_200));
+            (Script { promise: Some(Promise::Undoubted(SOURCE, time(15_000))), ..with(stutter) }, Invariant::Steady)
+        }
+        Rule::OwnPause => {
+            let pause = at(3_000, Action::Pause { node: TARGET, lasts: millis(2_000), timers_first: true });
+            (Script { promise: Some(Promise::Undoubted(SOURCE, time(0))), ..with([pause]) }, Invariant::Steady)
+        }
+        Rule::IndirectProbes => {
+            let deaf = lose(3_000, VOTERS, &[4], Traffic::Probes, 4_000);
+            (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with([deaf]) }, Invariant::Steady)
+        }
+        Rule::NoLeaseIsSuspect => {
+            (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Any, FOREVER))]), Invariant::Progress)
+        }
+        Rule::LeaseFromSend => {
+            let late = delay(3_000, VOTERS, &[4], Traffic::Views, 2_500, 6_000);
+            (with([cut(3_000, Traffic::Probes, 6_000), late]), Invariant::OneReader)
+        }
+        Rule::ClockPerRead => (with([pause(3_000, SOURCE, 5_000)]), Invariant::OneReader),
+        Rule::ConfirmByIndex => {
+            (with([cut(3_000, Traffic::Probes, 6_000), cut(4_800, Traffic::Any, 4_000)]), Invariant::OneReader)
+        }
+        Rule::WaitByMono => {
+            let jumps = VOTERS.iter().map(|voter| at(4_200, Action::Jump(NodeId(*voter), 10_000)));
+            (with(jumps.chain([cut(3_000, Traffic::Any, 5_000)])), Invariant::OneReader)
+        }
+        Rule::AcquireFirst => {
+            let slow = delay(3_000, &[5], VOTERS, Traffic::Data, 280, 6_000);
+            (with(zombie.into_iter().chain([slow])), Invariant::Linearizable)
+        }
+        Rule::FenceRecords => (with(zombie), Invariant::Linearizable),
+        Rule::RefusalFreesNumber => (with(zombie), Invariant::Progress),
+        Rule::AcceptFirst => (with([]), Invariant::AnswerIsRecorded),
+        Rule::ClientsSession => (with(lost_answer), Invariant::AtMostOnce),
+        Rule::AnswerNamesRecord => (with(lost_answer), Invariant::Linearizable),
+        Rule::AbortNewEpoch => (late_quiesce(), Invariant::OneReader),
+        Rule::RestartNewEpoch => (with([at(3_000, Action::Crash(SOURCE, millis(200)))]), Invariant::OneOwner),
+        Rule::ZoneFirst => {
+            let mut script = with([]);
+            script.founders[4].0 = Zone(1);
+            script.agents = vec![Spec { replicas: 2, data: vec![SOURCE, TARGET], ..agent(1) }];
+            (script, Invariant::Zones)
+        }
+        Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
+        Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
+        Rule::TokenProof => (with([at(2_000, Action::Join { stolen: true })]), Invariant::Invited),
+    }
+}
+
+/// The source quiesces, the move is aborted, and the source serves again. Its `Quiesced` arrives during a second move,
+/// of which it has not heard.
+fn late_quiesce() -> Script {
+    with([
+        delay(2_900, &[4], VOTERS, Traffic::Commands, 1_500, 1_100),
+        at(3_000, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+        at(3_200, Action::Abort(AGENT)),
+        cut(4_000, Traffic::Any, 5_000),
+        at(4_100, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+    ])
+}
+
+/// The common beginning, without steps.
+pub(super) fn calm() -> Script {
+    let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
+    Script {
+        seed: 1,
+        founders: (0..6).map(|place| (Zone(place % 3 + 1), room(if place < 3 { 0 } else { 2 }))).collect(),
+        cluster_voters: voters.clone(),
+        data_voters: voters,
+        topology: None,
+        latency: (millis(1), millis(5)),
+        loss_ppm: 0,
+        drift: false,
+        agents: vec![agent(1)],
+        clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        steps: Vec::new(),
+        promise: None,
+    }
+}
+
+/// The room for so many agents.
+pub(super) fn room(agents: u32) -> Resources {
+    Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
+}
+
+/// A counter whose data is on n4.
+pub(super) fn agent(number: u32) -> Spec {
+    Spec {
+        name: format!("counter-{number}"),
+        program: PROGRAM.into(),
+        need: room(1),
+        replicas: 1,
+        data: vec![SOURCE],
+        ..Spec::default()
+    }
+}
+
+fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    Script { steps: steps.into_iter().collect(), ..calm() }
+}
+
+fn millis(count: u64) -> Span {
+    Span::from_millis(count)
+}
+
+fn time(ms: u64) -> Time {
+    Time(0) + millis(ms)
+}
+
+fn at(ms: u64, action: Action) -> (When, Action) {
+    (When::At(time(ms)), action)
+}
+
+fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
+    at(ms, Action::Pause { node, lasts: millis(lasts_ms), timers_first: false })
+}
+
+fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
+    Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
+}
+
+fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
+    at(ms, Action::Disturb(fault))
+}
+
+/// Cuts the source from the other nodes, but not from the clients.
+fn cut(ms: u64, traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+    disturb(ms, fault(&[4], OTHERS, traffic, millis(lasts_ms)))
+}
+
+fn lose(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+    disturb(ms, Disturbance { both_ways: false, ..fault(from, to, traffic, millis(lasts_ms)) })
+}
+
+fn delay(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, delay_ms: u64, lasts_ms: u64) -> (When, Action) {
+    disturb(
+        ms,
+        Disturbance { both_ways: false, delay: Some(millis(delay_ms)), ..fault(from, to, traffic, millis(lasts_ms)) },
+    )
+}

@@ -1,0 +1,86 @@
+//! Whole runs: the witnesses, a small sweep, and moves whose ends are killed.
+
+use super::*;
+use crate::agent::Wasm;
+use crate::rules::Rule;
+
+fn without(rule: Rule) -> Options {
+    Options { rules: Rules::default().without(rule), ..Options::default() }
+}
+
+fn passes(script: &Script, replay: &str) -> Coverage {
+    let report = run(script, &Options::default());
+    assert_eq!(report.violation, None, "replay: quorumscope federation run {replay}");
+    report.coverage
+}
+
+#[test]
+fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+    for rule in Rule::ALL {
+        let (script, invariant) = named::witness(*rule);
+        passes(&script, rule.name());
+        let broken = run(&script, &without(*rule)).violation.map(|violation| violation.invariant);
+        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --without {rule}");
+    }
+}
+
+#[test]
+fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
+    let mut coverage = Coverage::default();
+    (0..20).for_each(|seed| coverage.add(&passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    assert!(coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+}
+
+#[test]
+fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
+    let mut coverage = Coverage::default();
+    for (case, kills) in (1..).zip(draw::kills()) {
+        let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}"));
+        assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
+        coverage.add(&one);
+    }
+    assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
+}
+
+#[test]
+fn the_webassembly_counter_and_a_time_line_change_nothing_in_a_run() {
+    let script = named::script("host-lost").unwrap();
+    let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
+    assert!(told.coverage.records > 10);
+    assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
+}
+
+#[test]
+fn the_time_line_of_each_example_says_why_the_agent_went_where() {
+    let reasons = [
+        "n4 is not up",
+        "a1 goes to n5 in epoch 2: its standby is there",
+        "n4 has a copy already",
+        "the target is lost",
+    ];
+    for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
+        let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });
+        assert_eq!(report.violation, None);
+        assert!(report.lines.iter().any(|(_, line)| line.to_string().contains(reason)), "{name}");
+    }
+}
+
+#[test]
+fn shrinking_keeps_only_the_step_that_matters() {
+    let (needed, mut padded) = (named::witness(Rule::RestartNewEpoch).0, named::witness(Rule::TokenProof).0);
+    padded.steps.extend(&needed.steps);
+    assert_eq!(shrink(padded, &without(Rule::RestartNewEpoch)), needed);
+}
+
+/// A known gap, which the documentation names. The cluster group cannot tell this from an outage of the data group.
+#[test]
+fn a_host_that_is_cut_from_the_data_group_alone_keeps_its_agent_and_serves_no_write() {
+    let (mut script, _) = named::witness(Rule::NoLeaseIsSuspect);
+    let [(_, script::Action::Disturb(cut))] = &mut script.steps[..] else { panic!("the witness has one cut") };
+    cut.traffic = script::Traffic::Data;
+    let options = Options::default();
+    let mut world = world::World::new(&script, &options);
+    world.run_until(Time(15_000_000));
+    assert!(world.clients[0].served.is_some_and(|began| began < Time(3_000_000)));
+    assert_eq!(world.report().coverage.suspicions, 0);
+}

@@ -1,0 +1,341 @@
+//! How does a simulated run advance?
+//!
+//! One queue holds every coming event in the order of true time. This file has the queue, the network and the end of a
+//! run. `faults` carries out the script, and `clients` has the clients.
+
+use core::cmp::Reverse;
+use std::cell::RefCell;
+use std::collections::BinaryHeap;
+use std::rc::Rc;
+
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::check::{Checker, Invariant};
+use super::clients::Client;
+use super::machine::{Machine, Observed, Observer, Outbox, Packet};
+use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
+use super::tell::Line;
+use super::{Coverage, Options, Report, Violation};
+use crate::cluster::{ClusterGroup, Health, Refusal, Role};
+use crate::data::DataGroup;
+use crate::detector::Probe;
+use crate::join::Genesis;
+use crate::node::{Effect, Event, Group, Message};
+use crate::types::{decode, encode};
+
+/// The sender of the clients' and the operator's messages.
+pub(super) const OUTSIDE: NodeId = NodeId(0);
+/// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
+const PATIENCE: Span = Span::from_secs(90);
+/// How often the world looks whether the run is over.
+const REVIEW: Span = Span::from_millis(250);
+
+#[derive(Debug)]
+pub(super) enum Due {
+    Packet(NodeId, NodeId, Packet),
+    Wake(NodeId),
+    Start(NodeId),
+    Client(usize),
+    /// The script's step at this place.
+    Step(usize),
+    Review,
+}
+
+#[derive(Debug)]
+pub(super) struct World<'a> {
+    pub script: &'a Script,
+    pub options: &'a Options,
+    pub genesis: Genesis,
+    pub now: Time,
+    pub rng: Rng,
+    pub machines: Vec<Machine>,
+    pub clients: Vec<Client>,
+    pub observer: Rc<RefCell<Observer>>,
+    /// The steps that have not happened yet.
+    pub steps: Vec<Option<(When, Action)>>,
+    /// Each disturbance with its end.
+    pub disturbances: Vec<(Disturbance, Time)>,
+    /// The end of the last fault.
+    pub calm: Time,
+    pub coverage: Coverage,
+    pub lines: Vec<(Time, Line)>,
+    /// The messages and bytes that each node has sent, while they are counted.
+    pub meter: Option<Vec<(u64, u64)>>,
+    blank: [Observed; 2],
+    /// Time, order of arrival, and place in `slots`.
+    queue: BinaryHeap<Reverse<(Time, u64, usize)>>,
+    slots: Vec<Option<Due>>,
+    free_slots: Vec<usize>,
+    queued: u64,
+    outbox: Outbox,
+    settled: bool,
+}
+
+impl<'a> World<'a> {
+    pub fn new(script: &'a Script, options: &'a Options) -> Self {
+        let genesis = super::faults::genesis(script);
+        let cluster = ClusterGroup::new(&genesis, options.rules);
+        let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
+        let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
+        let mut world = Self {
+            script,
+            options,
+            genesis,
+            now: Time(0),
+            rng: Rng::new(script.seed, 1),
+            machines: Vec::new(),
+            clients: Vec::new(),
+            blank: [
+                Observed::Cluster(cluster, observer.clone()),
+                Observed::Data(DataGroup::new(options.rules), observer.clone()),
+            ],
+            observer,
+            steps: script.steps.iter().copied().map(Some).collect(),
+            disturbances: Vec::new(),
+            calm: Time(0),
+            coverage: Coverage::default(),
+            lines: Vec::new(),
+            meter: None,
+            queue: BinaryHeap::new(),
+            slots: Vec::new(),
+            free_slots: Vec::new(),
+            queued: 0,
+            outbox: Outbox::default(),
+            settled: false,
+        };
+        script.founders.iter().for_each(|_| world.add_machine(None));
+        for (place, (When::At(time) | When::Step(_, _, time), _)) in script.steps.iter().enumerate() {
+            world.at(*time, Due::Step(place));
+        }
+        world.add_clients();
+        world.at(Time(1_500_000), Due::Review);
+        world
+    }
+
+    /// Runs until this time, the first violation, or the end of the run.
+    pub fn run_until(&mut self, end: Time) {
+        while !self.settled
+            && self.observer.borrow().checker.broken.is_none()
+            && let Some(&Reverse((time, _, slot))) = self.queue.peek()
+            && time <= end
+        {
+            self.queue.pop();
+            self.free_slots.push(slot);
+            (self.now, self.coverage.events) = (time, self.coverage.events + 1);
+            match self.slots[slot].take() {
+                Some(Due::Packet(_, OUTSIDE, packet)) => self.on_outside(packet),
+                Some(Due::Packet(from, to, packet)) => self.on_node(to, Some((from, packet))),
+                Some(Due::Wake(node)) => self.on_node(node, None),
+                Some(Due::Start(node)) => self.start(node),
+                Some(Due::Client(client)) => self.on_client_timer(client),
+                Some(Due::Step(place)) => self.on_step(place),
+                Some(Due::Review) => self.review(),
+                None => {}
+            }
+        }
+    }
+
+    pub fn report(mut self) -> Report {
+        let checker = &mut self.observer.borrow_mut().checker;
+        self.coverage.records = checker.records();
+        let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
+        Report { violation, ended: self.now, digest: checker.digest(), coverage: self.coverage, lines: self.lines }
+    }
+
+    pub fn at(&mut self, time: Time, due: Due) {
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(due);
+        self.queued += 1;
+        self.queue.push(Reverse((time, self.queued, slot)));
+    }
+
+    pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
+        self.machines.get_mut((node.0 as usize).checked_sub(1)?)
+    }
+
+    pub fn note(&mut self, line: Line) {
+        self.coverage.count(&line);
+        if self.options.tell {
+            self.lines.push((self.now, line));
+        }
+    }
+
+    pub fn send(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        if from == to {
+            return self.at(self.now + Span(50), Due::Packet(from, to, packet));
+        }
+        if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
+            *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
+        }
+        let mut arrival = self.now + self.rng.span(self.script.latency);
+        for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
+            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
+            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic(&packet)) {
+                let Some(delay) = fault.delay else { return };
+                arrival = arrival + delay;
+            }
+        }
+        if self.now < self.calm && self.rng.chance_ppm(self.script.loss_ppm.saturating_mul(2)) {
+            if self.rng.below(2) == 0 {
+                return;
+            }
+            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+            self.at(echo, Due::Packet(from, to, packet.clone()));
+        }
+        self.at(arrival, Due::Packet(from, to, packet));
+    }
+
+    fn start(&mut self, node: NodeId) {
+        let (now, seed, blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
+        machine.start(now, &blank, seed);
+        (machine.paused, machine.wake) = ((now, false), Some(now));
+        self.at(now, Due::Wake(node));
+    }
+
+    /// Passes a packet or, without one, a wake-up to a node.
+    fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
+        let now = self.now;
+        let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
+        let Some(machine) = running else { return };
+        let (awake, timers_first) = machine.paused;
+        match input {
+            Some((from, packet)) if now < awake => {
+                return self.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
+            }
+            Some((from, packet)) => machine.on_packet(now, from, packet, &mut self.outbox),
+            None if machine.wake != Some(now) => return,
+            None => {
+                machine.wake = None;
+                if now >= awake {
+                    machine.on_wake(now, &mut self.outbox);
+                }
+            }
+        }
+        let Some(node) = &machine.node else { return };
+        let life = node.life();
+        self.observer.borrow_mut().checker.stepped(id, node);
+        let deadline =
+            machine.deadline().map(|deadline| deadline.max(now + Span(1)).max(awake + Span((!timers_first).into())));
+        if let Some(deadline) = deadline.filter(|deadline| machine.wake.is_none_or(|wake| *deadline < wake)) {
+            machine.wake = Some(deadline);
+            self.at(deadline, Due::Wake(id));
+        }
+
+        let mut outbox = core::mem::take(&mut self.outbox);
+        if let Some(broken) = outbox.broken.take() {
+            self.observer.borrow_mut().checker.broken.get_or_insert(broken);
+        }
+        let decisions = core::mem::take(&mut self.observer.borrow_mut().decisions);
+        decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
+        outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
+        for effect in outbox.effects.drain(..) {
+            if let Effect::Reply(client, number, reply) = &effect {
+                self.observer.borrow_mut().checker.replied((id, life), (*client, *number), reply);
+            }
+            self.carry_out(id, effect);
+        }
+        self.outbox = outbox;
+        if let Some(Promise::Unsuspected(steady)) = self.script.promise {
+            let checker = &mut self.observer.borrow_mut().checker;
+            let suspect = checker.cluster.members.get(&steady).is_some_and(|member| member.health != Health::Up);
+            checker.require(!suspect, Invariant::Steady, || format!("{steady} became suspect"));
+        }
+    }
+
+    fn carry_out(&mut self, id: NodeId, effect: Effect) {
+        match effect {
+            Effect::Send(to, message) => {
+                if let (Message::Probe(Probe::PingFor(node)), Some(Promise::Undoubted(steady, from))) =
+                    (&message, self.script.promise)
+                {
+                    let checker = &mut self.observer.borrow_mut().checker;
+                    checker.require(*node != steady || self.now < from, Invariant::Steady, || {
+                        format!("{id} doubts {steady}")
+                    });
+                }
+                self.send(id, to, Packet::Node(message));
+            }
+            Effect::Ask(to, ask) => self.send(id, to, Packet::Ask(ask)),
+            Effect::Reply(client, number, reply) => self.send(id, OUTSIDE, Packet::Reply(client, number, reply)),
+            Effect::Note(event) => {
+                if let Event::Began(_, step) = event {
+                    self.trigger(step);
+                }
+                self.note(Line::Node(id, event));
+            }
+        }
+    }
+
+    fn on_outside(&mut self, packet: Packet) {
+        if let Packet::Reply(client, number, reply) = packet {
+            self.on_reply(client, number, &reply);
+        } else if let Packet::Told(_, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) = packet
+            && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
+        {
+            self.note(Line::Refused(refusal));
+        }
+    }
+
+    fn review(&mut self) {
+        self.spawn();
+        if self.now >= self.calm && self.steps.iter().all(Option::is_none) {
+            match self.unsettled() {
+                None => self.settled = true,
+                Some(what) => self.observer.borrow_mut().checker.require(
+                    self.now < self.calm + PATIENCE,
+                    Invariant::Progress,
+                    || what,
+                ),
+            }
+        }
+        self.at(self.now + REVIEW, Due::Review);
+    }
+
+    /// The first thing that keeps the run from ending.
+    fn unsettled(&self) -> Option<String> {
+        let cluster = &self.observer.borrow().checker.cluster;
+        for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
+            let admission = cluster.roster.members().get(&id);
+            let life = machine.node.as_ref().map(crate::node::Node::life);
+            let member = cluster.members.get(&id).copied().unwrap_or_default();
+            if machine.gone || admission.is_some_and(|admission| admission.quarantined) {
+                if member.health != Health::Down {
+                    return Some(format!("{id} is gone, and the log does not say so"));
+                }
+            } else if member.health != Health::Up || life != Some(member.life) {
+                return Some(format!("{id} runs, and the log does not say so"));
+            }
+        }
+        let mut agents = cluster.agents.iter();
+        if let Some((id, _)) =
+            agents.find(|(_, agent)| agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some())
+        {
+            return Some(format!("the move of {id} does not end"));
+        }
+        // The checker has seen to it that no node fits a pending agent.
+        let pending = |client: &Client| cluster.agents.get(&client.agent).is_some_and(|agent| agent.holder().is_none());
+        let waiting =
+            self.clients.iter().find(|client| client.served.is_none_or(|began| began < self.calm) && !pending(client));
+        waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
+    }
+}
+
+fn traffic(packet: &Packet) -> Traffic {
+    match packet {
+        Packet::Node(Message::Probe(_)) => Traffic::Probes,
+        Packet::Ask(ask) if ask.group == Group::Data => Traffic::Data,
+        Packet::Told(Group::Data, _) => Traffic::Data,
+        Packet::Ask(ask) if !ask.read => Traffic::Commands,
+        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint) => Traffic::Views,
+        Packet::Node(Message::Rumours(_) | Message::Request(_) | Message::Told { .. })
+        | Packet::Raft(..)
+        | Packet::Reply(..) => Traffic::Any,
+    }
+}
