@@ -6,6 +6,7 @@
 mod exhaust;
 mod explore;
 mod failure;
+mod federation;
 mod figure;
 mod native;
 mod number;
@@ -63,6 +64,7 @@ enum Command {
     Watch(story::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
+    Federation(federation::Arguments),
     #[command(flatten)]
     Native(native::Command),
 }
@@ -83,6 +85,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => story::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
+        Command::Federation(arguments) => federation::run(arguments),
         Command::Native(command) => native::run(command),
     };
     done.unwrap_or_else(|failure| failure.report())

@@ -1,0 +1,247 @@
+//! `quorumscope federation`: simulates agents that survive their machines.
+
+use std::fmt::Write as _;
+use std::num::NonZeroUsize;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorumscope_core::types::{Span, Time};
+use quorumscope_federation::agent::Wasm;
+use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::sim::measure::detector::{self, Method};
+use quorumscope_federation::sim::measure::{scheduler, topology};
+use quorumscope_federation::sim::{self, Coverage, Options, Script, draw, named};
+use quorumscope_federation::topology::Topology;
+
+use crate::failure::Failure;
+use crate::number::whole;
+use crate::report::{exit_code, print};
+
+/// Simulate agents that survive their machines
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Tell one run as a time line
+    Run(Run),
+    /// Check many seeded runs
+    Explore(Explore),
+    /// List the rules that --without takes
+    Rules,
+    /// Measure the failure detector, the scheduler or the topologies
+    Measure {
+        /// What to measure
+        #[arg(value_enum)]
+        what: Measurement,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Run {
+    /// host-lost, zone-lost, live-move, target-lost, or a rule's name for its witness [default: heavy faults]
+    #[arg(value_name = "SCRIPT")]
+    script: Option<String>,
+    /// The seed [default: 1]
+    #[arg(long, value_name = "N", value_parser = whole::<u64>(0..=u64::MAX))]
+    seed: Option<u64>,
+    /// Run this case of `explore --migration`
+    #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
+    kills: Option<usize>,
+    /// Switch a rule off
+    #[arg(long, value_name = "RULE")]
+    without: Vec<Rule>,
+    /// First drop the steps that a failure does not need
+    #[arg(long)]
+    shrink: bool,
+}
+
+#[derive(Debug, clap::Args)]
+struct Explore {
+    /// The number of seeds
+    #[arg(long, value_name = "N", default_value = "1000", value_parser = whole::<u64>(1..=1 << 32))]
+    seeds: u64,
+    /// The first seed
+    #[arg(long, value_name = "N", default_value = "0", value_parser = whole::<u64>(0..=1 << 53))]
+    first: u64,
+    /// For each seed, kill either end of a move at each step and both at each pair of steps: 48 cases
+    #[arg(long)]
+    migration: bool,
+    /// Switch a rule off
+    #[arg(long, value_name = "RULE")]
+    without: Vec<Rule>,
+    /// The number of threads [default: one for each core]
+    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
+    jobs: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Measurement {
+    /// Time to detect against false verdicts, for five methods
+    Detector,
+    /// Time to place agents, by the size of the cluster
+    Scheduler,
+    /// Messages a node, and the time for a verdict to spread
+    Topology,
+}
+
+/// Runs a subcommand.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    match &arguments.command {
+        Command::Run(run) => return tell(run),
+        Command::Explore(explore) => return sweep(explore),
+        Command::Rules => {
+            Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
+        }
+        Command::Measure { what: Measurement::Detector } => measure_detector(),
+        Command::Measure { what: Measurement::Scheduler } => measure_scheduler(),
+        Command::Measure { what: Measurement::Topology } => measure_topology(),
+    }?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn options(without: &[Rule]) -> Options {
+    Options { rules: without.iter().copied().fold(Rules::default(), Rules::without), ..Options::default() }
+}
+
+/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults.
+fn drawn(seed: u64, case: Option<usize>) -> Script {
+    match case.and_then(|case| draw::kills().nth(case - 1)) {
+        Some(kills) => draw::migration(seed, kills),
+        None => draw::heavy(seed),
+    }
+}
+
+fn tell(run: &Run) -> Result<ExitCode, Failure> {
+    let mut script = match &run.script {
+        None => drawn(run.seed.unwrap_or(1), run.kills),
+        Some(name) => named::script(name).ok_or_else(|| {
+            Failure::input(format!(
+                "there is no script \"{name}\": name a rule, or one of {}",
+                named::EXAMPLES.join(", ")
+            ))
+        })?,
+    };
+    script.seed = run.seed.unwrap_or(script.seed);
+    if run.shrink {
+        script = sim::shrink(script, &options(&run.without));
+    }
+    let report =
+        sim::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
+    let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
+    let mut text = String::new();
+    for (time, line) in &report.lines {
+        let _ = writeln!(text, "{}  {}", seconds(*time), line.to_string().replace('\n', &format!("\n{:21}", "")));
+    }
+    let Coverage { answers, records, .. } = report.coverage;
+    let _ = match &report.violation {
+        Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
+        None => writeln!(text, "{}  all invariants hold: {answers} answers, {records} records", seconds(report.ended)),
+    };
+    print(&text)?;
+    Ok(exit_code(report.violation.is_some(), false))
+}
+
+fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
+    let cases = if explore.migration { draw::kills().count() as u64 } else { 1 };
+    let nth = |run: u64| (explore.first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
+    let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(explore.seeds * cases), Instant::now());
+    let options = options(&explore.without);
+    // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.
+    let work = || {
+        let mut coverage = Coverage::default();
+        loop {
+            let run = next.fetch_add(1, Ordering::Relaxed);
+            if run >= end.load(Ordering::Relaxed) {
+                return (coverage, None);
+            }
+            let (seed, case) = nth(run);
+            let report = sim::run(&drawn(seed, case), &options);
+            coverage.add(&report.coverage);
+            if let Some(violation) = report.violation {
+                end.fetch_min(run, Ordering::Relaxed);
+                return (coverage, Some((run, violation)));
+            }
+        }
+    };
+    let jobs = explore.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, NonZeroUsize::get));
+    let results: Result<Vec<_>, _> = thread::scope(|scope| {
+        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().map(thread::ScopedJoinHandle::join).collect()
+    });
+    let results = results.map_err(|_| Failure::environment("a run panicked: report this as a bug"))?;
+
+    if let Some((run, violation)) = results.iter().filter_map(|(_, failed)| failed.as_ref()).min_by_key(|(run, _)| run)
+    {
+        let (seed, case) = nth(*run);
+        let mut replay = format!("quorumscope federation run --seed {seed}");
+        replay.extend(case.map(|case| format!(" --kills {case}")));
+        replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
+        print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
+        return Ok(exit_code(true, false));
+    }
+    let mut coverage = Coverage::default();
+    results.iter().for_each(|(part, _)| coverage.add(part));
+    let mut text =
+        format!("all invariants hold in {} runs ({:.1} s)\n", explore.seeds * cases, started.elapsed().as_secs_f64());
+    text.extend(coverage.counters().iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
+    print(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn measure_detector() -> Result<(), Failure> {
+    const HOURS: u64 = 48;
+    print(&format!("{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour\n", "method"))?;
+    for (method, name) in Method::ALL {
+        for pause_ms in [0, 250, 500, 750, 1_000, 1_500, 2_000] {
+            let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
+            let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
+            let hourly = wrong as f64 / HOURS as f64;
+            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}\n"))?;
+        }
+    }
+    Ok(())
+}
+
+fn measure_scheduler() -> Result<(), Failure> {
+    print("nodes  agents  placed  scheduler alone  in the state machine  (the fastest of 9 runs)\n")?;
+    for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
+        let (load, mut placed) = (scheduler::Load::new(nodes, 10 * nodes), usize::MAX);
+        let mut fastest_ms = |place: fn(&mut scheduler::Load) -> usize| {
+            let timed = |_| {
+                let mut load = load.clone();
+                let started = Instant::now();
+                placed = placed.min(place(&mut load));
+                started.elapsed()
+            };
+            (0..9).map(timed).min().unwrap_or(Duration::ZERO).as_secs_f64() * 1e3
+        };
+        let (alone, applied) = (fastest_ms(|load| load.schedule()), fastest_ms(scheduler::Load::spawn));
+        print(&format!("{nodes:>5}{:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms\n", 10 * nodes))?;
+    }
+    Ok(())
+}
+
+fn measure_topology() -> Result<(), Failure> {
+    print("topology       nodes  messages/s  bytes/s  busiest: messages/s  bytes/s   verdict    to all  confirmed\n")?;
+    let (mesh, hub, gossip) =
+        ((Topology::Mesh, "mesh"), (Topology::HubAndSpoke, "hub and spoke"), (Topology::Gossip, "gossip"));
+    for ((topology, name), nodes) in [(mesh, 9), (hub, 49), (hub, 1_000), (gossip, 50), (gossip, 200), (gossip, 1_000)]
+    {
+        let figures = topology::measure(nodes, topology)
+            .ok_or_else(|| Failure::environment("a run failed: report this as a bug"))?;
+        let ms = |span: Option<Span>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
+        let [verdict, spread, confirmed] = [Some(figures.verdict), figures.spread, Some(figures.confirmed)].map(ms);
+        let ((messages, bytes), (most, most_bytes)) = (figures.mean, figures.busiest);
+        print(&format!(
+            "{name:<14}{nodes:>6}{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}{verdict:>10}{spread:>10}{confirmed:>11}\n"
+        ))?;
+    }
+    Ok(())
+}
