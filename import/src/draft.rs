@@ -191,8 +191,9 @@ pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<
 }
 
 /// The time at the start of a text, as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`. Without a zone it
-/// counts as UTC.
-pub(crate) fn wall_time(text: &str) -> Option<At> {
+/// counts as UTC. The result is in microseconds since 1970.
+#[must_use]
+pub fn wall_time(text: &str) -> Option<At> {
     let part = |from: usize| text.get(from..from + 2)?.parse::<u8>().ok();
     let date =
         time::Date::from_calendar_date(text.get(..4)?.parse().ok()?, part(5)?.try_into().ok()?, part(8)?).ok()?;
