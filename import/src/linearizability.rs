@@ -160,7 +160,7 @@ fn first_failure(answers: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, boo
 /// The checker's history of one register, up to the answer at `through`. Later answers count as unknown.
 ///
 /// With an `anchor`, a write that succeeded, it is a window: operations before that write are left out, and those that
-/// overlap it count as unknown. Every order of the whole has an order of the window as its tail.
+/// overlap it may find any value. So every order of the whole gives an order of the window.
 fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, through: u64) -> History {
     let is_before = |it: &Operation| anchor.zip(answered(it)).is_some_and(|(anchor, end)| end < anchor.call.order);
     let overlaps = |it: &Operation| {
@@ -170,7 +170,7 @@ fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, th
         register.iter().take_while(|it| it.call.order <= through).filter(|it| !is_before(it)).collect();
     let mut points = Vec::new();
     for (id, operation) in (1..).zip(&register) {
-        let answer = answered(operation).filter(|order| *order <= through && !overlaps(operation));
+        let answer = answered(operation).filter(|order| *order <= through);
         points.push((operation.call.order, false, id, answer.is_some(), operation));
         points.extend(answer.map(|order| (order, true, id, true, operation)));
     }
@@ -183,7 +183,14 @@ fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, th
     for (_, is_answer, id, is_done, operation) in points {
         // No value begins with a space.
         let token = format!(" {id}");
-        match (&operation.action, is_answer, is_done) {
+        let action = match &operation.action {
+            Some(Action::Read(_)) if overlaps(operation) => None,
+            Some(Action::Cas(_, to)) if overlaps(operation) && answered(operation).is_some() => {
+                Some(Action::Write(to.clone()))
+            }
+            action => action.clone(),
+        };
+        match (&action, is_answer, is_done) {
             (Some(Action::Read(found) | Action::Cas(found, _)), true, _) => store.answer(id, found),
             (Some(Action::Write(_)), true, _) => store.answer(id, &token),
             (Some(Action::Read(_)), false, true) => store.call(id, None),
@@ -195,14 +202,14 @@ fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, th
             (Some(Action::Cas(_, to)), false, true) => store.call(id, Some(to)),
             (Some(Action::Cas(from, to)), false, false) if from != to && seen.contains(to.as_str()) => {
                 store.call(id, Some(to));
-                unknown.push((id, from));
+                unknown.push((id, from.clone()));
             }
             (Some(Action::Read(_) | Action::Cas(..)), false, false) | (None, ..) => {}
         }
     }
     for (id, from) in unknown {
-        store.call_without_answer(from);
-        store.answer(id, from);
+        store.call_without_answer(&from);
+        store.answer(id, &from);
     }
     store.0
 }
