@@ -239,9 +239,8 @@ fn measure_topology() -> Result<(), Failure> {
         let ms = |span: Option<Span>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
         let [verdict, spread, confirmed] = [Some(figures.verdict), figures.spread, Some(figures.confirmed)].map(ms);
         let ((messages, bytes), (most, most_bytes)) = (figures.mean, figures.busiest);
-        print(&format!(
-            "{name:<14}{nodes:>6}{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}{verdict:>10}{spread:>10}{confirmed:>11}\n"
-        ))?;
+        let cost = format!("{messages:>12}{bytes:>9}{most:>21}{most_bytes:>9}");
+        print(&format!("{name:<14}{nodes:>6}{cost}{verdict:>10}{spread:>10}{confirmed:>11}\n"))?;
     }
     Ok(())
 }

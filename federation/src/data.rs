@@ -1,7 +1,8 @@
 //! The data group's state machine: the history and the client sessions of each agent.
 //!
-//! The data group knows nothing about nodes or leases. It accepts a [`Record`] only with the acquired epoch and the next
-//! number. This fence, and not the lease, guards writes: a host may check its lease, sleep ten seconds, and then write.
+//! The data group knows nothing about nodes or leases. It accepts a [`Record`] only with the acquired epoch and the
+//! next number. This fence, and not the lease, guards writes: a host may check its lease, sleep ten seconds, and then
+//! write.
 //!
 //! A client sends one request to an agent at a time, so a session is the client's last request with its answer.
 //!

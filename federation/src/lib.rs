@@ -1,7 +1,7 @@
 //! Agents that survive their machines.
 //!
-//! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node runs
-//! which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
+//! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
+//! runs which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
 //!
 //! Each layer imports only the layers before it.
 //!

@@ -53,10 +53,7 @@ fn the_cache_evicts_the_key_that_shares_a_slot() {
 fn a_request_that_fails_changes_nothing() {
     assert_ne!(after_a_write("").1, State::default());
     for (body, fault) in [
-        (
-            "(loop (drop (memory.grow (i32.const 0))) (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))",
-            Fault::OutOfFuel,
-        ),
+        ("(loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))", Fault::OutOfFuel),
         ("unreachable", Fault::Trap),
         ("(call $write (i32.const 65537))", Fault::Trap),
         ("(loop (call $write (i32.const 65536)) (br 0))", Fault::TooLarge),

@@ -1,8 +1,8 @@
 //! How does a WebAssembly program run as an agent?
 //!
-//! Each request gets a new instance in the interpreter `wasmi`, with bounded fuel and memory. A program exports `memory`
-//! and the function `handle`. It may import five functions of the module `agent`, whose parameters are pairs of an
-//! address and a length:
+//! Each request gets a new instance in the interpreter `wasmi`, with bounded fuel and memory. A program exports
+//! `memory` and the function `handle`. It may import five functions of the module `agent`, whose parameters are pairs
+//! of an address and a length:
 //!
 //! | function | what it does |
 //! | --- | --- |

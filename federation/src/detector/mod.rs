@@ -1,7 +1,7 @@
 //! Which nodes have stopped answering?
 //!
-//! A [`Detector`] probes the nodes that it watches. When φ reaches 8 it *doubts* a node and asks other nodes to probe it
-//! (SWIM, Das et al. 2002). If they get no answer within one probe interval, it reaches a [`Verdict`].
+//! A [`Detector`] probes the nodes that it watches. When φ reaches 8 it *doubts* a node and asks other nodes to probe
+//! it (SWIM, Das et al. 2002). If they get no answer within one probe interval, it reaches a [`Verdict`].
 //!
 //! A verdict is an opinion. Only the cluster group's log turns it into a decision. Read `accrual` for φ.
 
@@ -198,7 +198,8 @@ impl Detector {
     fn on_answer(&mut self, now: Mono, node: NodeId, leased: bool, direct: bool) {
         let Some(watch) = self.watches.get_mut(&node) else { return };
         if direct && let Some(before) = watch.answered.replace(now) {
-            // Learnt whole, one outage would dull the detector. Not learnt, a link that became slow would stay in doubt.
+            // Learnt whole, one outage would dull the detector. Not learnt, a link that became slow would stay in
+            // doubt.
             let (interval, patience) = (now - before, watch.accrual.patience());
             if interval < patience || self.rules.on(Rule::LearnCapped) {
                 watch.accrual.learn(interval.min(patience));

@@ -1,9 +1,10 @@
 //! How does a host run one copy of an agent?
 //!
-//! A holder acquires its epoch, loads the history, and serves. It sends one record at a time, and changes its memory only
-//! when the data group has accepted that record. So the memory is always a prefix of the history.
+//! A holder acquires its epoch, loads the history, and serves. It sends one record at a time, and changes its memory
+//! only when the data group has accepted that record. So the memory is always a prefix of the history.
 //!
-//! [`AgentCopy::drive`] looks at the assignment and does the next thing. It does not matter which views the host missed.
+//! [`AgentCopy::drive`] looks at the assignment and does the next thing. It does not matter which views the host
+//! missed.
 
 use std::collections::VecDeque;
 

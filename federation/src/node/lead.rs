@@ -50,12 +50,15 @@ impl Node {
             if wait.0 != suspicion && rules.on(Rule::ConfirmByIndex) {
                 *wait = fresh;
             }
-            if if rules.on(Rule::WaitByMono) { now.mono >= wait.1 } else { now.wall >= log_time + timing.wait() } {
+            let over =
+                if rules.on(Rule::WaitByMono) { now.mono >= wait.1 } else { now.wall >= log_time + timing.wait() };
+            if over {
                 commands.push((node, Command::Confirm(node, wait.0)));
             }
         }
         leadership.hinted = cluster.index;
-        let suspect = |node: &NodeId| matches!(cluster.members.get(node), Some(member) if matches!(member.health, Health::Suspect(..)));
+        let suspect =
+            |node: &NodeId| cluster.members.get(node).is_some_and(|it| matches!(it.health, Health::Suspect(..)));
         leadership.waits.retain(|node, (_, end)| now.mono < *end || suspect(node));
 
         // While the group had no leader, no node could renew its lease.

@@ -1,7 +1,7 @@
 //! A seeded simulation of a whole federation.
 //!
-//! Both groups are the core's Raft. The network loses, repeats, delays and cuts. Nodes crash and pause, clocks drift and
-//! jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
+//! Both groups are the core's Raft. The network loses, repeats, delays and cuts. Nodes crash and pause, clocks drift
+//! and jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
 //!
 //! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
 

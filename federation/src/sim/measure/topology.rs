@@ -22,7 +22,8 @@ const COUNT_SECS: u64 = 5;
 /// The figures of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figures {
-    /// The messages and the bytes that a node sends in a calm second, on average. Headers of the transport do not count.
+    /// The messages and the bytes that a node sends in a calm second, on average. Headers of the transport do not
+    /// count.
     pub mean: (u64, u64),
     /// The same for the busiest node.
     pub busiest: (u64, u64),
