@@ -17,7 +17,7 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::Log;
-use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable};
+use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable, Role};
 use quorumscope_core::snapshot::{Base, Snapshot};
 use quorumscope_core::storage::{DiskImage, Format, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Ticket, Time, Wall};
@@ -304,6 +304,9 @@ impl<P: Recordable> Executor<P> {
 
     /// Handles a leadership transfer. Returns `None` if the node is broken or has lost its store.
     pub(crate) fn on_transfer_asked(&mut self, to: NodeId) -> Option<OperatorAnswer> {
+        if self.status().role == Role::Leader {
+            tracing::info!(peer = %to, "hands over");
+        }
         let text = format!("{} is asked to hand leadership to {to}", self.node);
         self.answer_operator(text, Input::TransferLeadership { to })
     }

@@ -1,6 +1,7 @@
 //! Counters, spans and log lines of a running node.
 //!
 //! The monitor compares each status with the one before. It decides nothing, and drops a span if the exporter lags.
+//! `quorumscope open` reads the log's messages; `story/src/logs/quorumscope.rs` lists them.
 
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
@@ -56,7 +57,10 @@ impl Monitor {
         if (before.role, before.term) != (role, term) {
             self.hooks.on_state(role, term);
             if is_news {
-                tracing::info!(role = role.name(), term = term.0, was = before.role.name(), "changed role or term");
+                if (before.role, before.term) == (Role::Leader, term) {
+                    tracing::warn!(term = term.0, "stepped down");
+                }
+                tracing::info!(term = term.0, was = before.role.name(), "became {}", role.name());
                 self.on_role(now, role, term);
             }
         }

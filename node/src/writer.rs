@@ -4,7 +4,7 @@
 //! blocks only this thread. After a failure it ends: a failed sync is never retried.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::Ticket;
@@ -14,6 +14,9 @@ use crate::store::{Store, StoreError};
 
 /// The store hears that it is idle after this time without a write.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
+
+/// The log names a write that takes longer than this. It comes close to the shortest election timeout.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// One batch takes no more writes once it holds this many bytes of entries.
 const BATCH_BYTES: usize = 4 << 20;
@@ -108,7 +111,11 @@ impl<H> Shared<H> {
             }
             match batch.last().map(|last| last.ticket) {
                 Some(ticket) => {
+                    let began = Instant::now();
                     store.write(&batch)?;
+                    if began.elapsed() > SLOW_SYNC {
+                        tracing::warn!(took = ?began.elapsed(), "slow sync");
+                    }
                     report.send_modify(|written| written.through = Some(ticket));
                     batch.clear();
                 }

@@ -149,6 +149,10 @@ impl<P: Native> EventLoop<P> {
         self.executor.on_wake();
         let now = self.clock.now().mono;
         if now >= self.work.next_sweep {
+            let late = now - self.work.next_sweep;
+            if late > SWEEP_EVERY && self.monitor.status.role == Role::Leader {
+                tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
+            }
             self.work.next_sweep = now + SWEEP_EVERY;
             self.sweep(now);
         }
@@ -168,6 +172,7 @@ impl<P: Native> EventLoop<P> {
 
     /// Transfers leadership if this node leads and has a successor.
     pub(super) fn begin_to_stop(&mut self) {
+        tracing::info!("stopping");
         let heir = self.executor.heir().filter(|_| !self.work.paused);
         let waits = heir.and_then(|heir| self.executor.on_transfer_asked(heir)).is_some();
         self.work.stops = Some(Instant::now() + if waits { self.patience } else { Duration::ZERO });

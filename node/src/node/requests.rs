@@ -59,7 +59,10 @@ impl<P: Native> EventLoop<P> {
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_asked(),
             Control::Snapshot => self.executor.on_snapshot_asked(),
-            Control::Transfer(to, answer) => drop(answer.send(self.executor.on_transfer_asked(to))),
+            Control::Transfer(to, answer) => {
+                tracing::info!(peer = %to, "was asked to hand over");
+                let _ = answer.send(self.executor.on_transfer_asked(to));
+            }
             Control::Change(change, answer) => drop(answer.send(self.executor.on_change_asked(change))),
         }
     }

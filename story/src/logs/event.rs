@@ -153,12 +153,12 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    /// Reads the text of a Go network error.
+    /// Reads the text of a network error. Go writes the first letter in lower case, and Rust in upper case.
     pub fn of(error: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-        if has(&["connection refused", "EOF", "connection reset", "broken pipe"]) {
+        if has(&["connection refused", "EOF", "onnection reset", "roken pipe", "it closed the connection"]) {
             Self::Closed
-        } else if has(&["timeout", "timed out", "no route to host", "unreachable", "deadline exceeded"]) {
+        } else if has(&["timeout", "timed out", "no route to host", "unreachable", "deadline exceeded", "no ping"]) {
             Self::TimedOut
         } else {
             Self::Other

@@ -19,6 +19,7 @@ mod frame;
 mod gather;
 mod hashicorp;
 mod leaders;
+mod quorumscope;
 mod record;
 mod roles;
 mod scene;
@@ -33,7 +34,7 @@ use crate::time::{self, count};
 use crate::{At, Axis, Story};
 
 /// The servers whose logs can be read.
-const READERS: [&Reader; 2] = [&etcd::READER, &hashicorp::READER];
+const READERS: [&Reader; 3] = [&etcd::READER, &hashicorp::READER, &quorumscope::READER];
 
 /// Reads the logs of one cluster's members.
 ///

@@ -22,6 +22,8 @@ pub(super) enum Layout {
     Capnslog,
     /// go-hclog, as JSON or as text, and the `[INFO]` lines of its predecessor.
     Hclog,
+    /// The JSON of a Quorumscope node.
+    Tracing,
 }
 
 /// One line of a server.
@@ -64,7 +66,9 @@ pub(super) fn read(line: &str, near: Option<At>) -> Option<Record<'_>> {
 pub(super) fn begins_as_json(line: &str) -> bool {
     let Some(start) = memchr(b'{', line.as_bytes()).filter(|&start| start < MAX_PREFIX) else { return false };
     let rest = &line[start..];
-    ["{\"level\":", "{\"@", "{\"log\":", "{\"_"].iter().any(|key| rest.starts_with(key) || key.starts_with(rest))
+    ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_"]
+        .iter()
+        .any(|key| rest.starts_with(key) || key.starts_with(rest))
 }
 
 fn json(line: &str) -> Option<Record<'_>> {
@@ -75,6 +79,8 @@ fn json(line: &str) -> Option<Record<'_>> {
             "ts" | "@timestamp" => stamp = stamp::field(value),
             "msg" => said = Some((Layout::Zap, value)),
             "@message" => said = Some((Layout::Hclog, value)),
+            "time" if line.contains("\"target\":\"quorumscope") => stamp = stamp::field(value),
+            "message" if stamp.is_some() => said = Some((Layout::Tracing, value)),
             _ => continue,
         }
         if let (Some(stamp), Some((layout, message))) = (stamp, said) {

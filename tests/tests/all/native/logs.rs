@@ -1,0 +1,69 @@
+//! `quorumscope open` names the faults of our own nodes from their logs.
+
+use quorumscope_tests::cluster::Cluster;
+use quorumscope_tests::eventually;
+use serde_json::{Value, json};
+
+use super::raft;
+
+fn story(cluster: &Cluster) -> Value {
+    let mut command = cluster.command("open --json");
+    let output = command.args(cluster.nodes().into_iter().map(|node| cluster.site.log(node))).output();
+    serde_json::from_slice(&output.expect("the program starts").stdout).expect("a story")
+}
+
+/// Repeats `fault` on the leader until the story names `cause`. A chance election can make a fault miss the leader.
+fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
+    let mut cluster = Cluster::launch(raft());
+    let named = (0..5).any(|_| {
+        cluster.set("key", "before");
+        let leader = cluster.leader();
+        fault(&mut cluster, leader);
+        let index = cluster.set("key", "after");
+        cluster.await_applied(leader, index);
+        let story = story(&cluster);
+        assert_eq!(story["checks"][0]["holds"], true, "{story:#}");
+        story["leaders"].as_array().expect("a list").iter().any(|led| {
+            let lane = &story["lanes"][led["leader"].as_u64().expect("a lane") as usize];
+            lane["name"] == format!("n{leader}") && led["ending"]["cause"] == cause
+        })
+    });
+    assert!(named, "no `{cause}` in {:#}", story(&cluster)["leaders"]);
+}
+
+#[test]
+fn open_names_a_killed_leader() {
+    names("process_ended", |cluster, leader| {
+        cluster.kill(&[leader]);
+        cluster.leader();
+        cluster.start(leader);
+    });
+}
+
+#[test]
+fn open_names_a_stopped_leader() {
+    names("shutdown", |cluster, leader| {
+        cluster.terminate(leader);
+        cluster.leader();
+        cluster.start(leader);
+    });
+}
+
+#[test]
+fn open_names_a_paused_leader() {
+    names("paused", |cluster, leader| {
+        cluster.pause(leader);
+        cluster.set("key", "meanwhile");
+        cluster.resume();
+    });
+}
+
+#[test]
+fn open_names_a_hanging_disk() {
+    names("slow_disk", |cluster, leader| {
+        cluster.inject(leader, &json!({ "disk_hangs": true }));
+        cluster.set("key", "meanwhile");
+        eventually("another node leads", || (cluster.leader() != leader).then_some(()));
+        cluster.inject(leader, &json!({}));
+    });
+}
