@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quorumscope_import::what_if;
+use quorumscope_import::{wall_time, what_if};
 use quorumscope_relay::Published;
-use quorumscope_story::Story;
 use quorumscope_story::report::{markdown, text};
+use quorumscope_story::{At, Story};
 use tokio::sync::watch;
 
 use super::page::Page;
@@ -37,14 +37,24 @@ pub struct Arguments {
     /// Print a scenario that continues from this moment: a time as in the report (UTC), or `end`
     #[arg(long, value_name = "TIME")]
     what_if: Option<String>,
+    /// When a history's time 0 was, as 2026-12-18T22:53:39.8Z. It puts the clients on the time line of the logs
+    #[arg(long, value_name = "TIME", value_parser = history_start)]
+    history_start: Option<At>,
     #[command(flatten)]
     page: Page,
+}
+
+fn history_start(text: &str) -> Result<At, &'static str> {
+    wall_time(text).ok_or("write a date and a time, as 2026-12-18T22:53:39.8Z")
 }
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let wants_page = arguments.page.is_wanted()?;
-    let (reader, problems) = input::read(&arguments.inputs)?;
+    let (mut reader, problems) = input::read(&arguments.inputs)?;
+    if let Some(at) = arguments.history_start {
+        reader.start_history_at(at);
+    }
     let mut story = reader.finish();
     story.problems.extend(problems);
     if story.formats.is_empty() {
