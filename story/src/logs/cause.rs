@@ -176,8 +176,7 @@ fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         return None;
     }
     let (name, took) = (scene.name, duration(sync.took));
-    let story =
-        format!("The disk of {name} took {took} for one sync, from {}; its heartbeats waited for it.", of_day(began));
+    let story = format!("The disk of {name} took {took} for one sync, from {}, and held the leader up.", of_day(began));
     Some(finding(Cause::SlowDisk, awake.or(again).is_some(), story, [Some(sync), again]))
 }
 

@@ -18,6 +18,7 @@ pub(super) const READER: Reader = Reader {
     // The leader counts its quorum once in each election timeout, which is 1 s.
     steps_down_within_us: 1200 * MS,
     logs_silence: false,
+    shortest_stall_us: 500 * MS,
     followers_name_leaders: true,
     without_votes: "The logs hold no votes. etcd writes them at the level info.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",

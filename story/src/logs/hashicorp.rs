@@ -21,6 +21,7 @@ pub(super) const READER: Reader = Reader {
     steps_down_within_us: 250 * MS,
     // After three leases that line is DEBUG, so a leader that wakes from a pause steps down without it.
     logs_silence: true,
+    shortest_stall_us: 500 * MS,
     followers_name_leaders: false,
     without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",

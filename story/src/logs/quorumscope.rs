@@ -15,6 +15,7 @@ pub(super) const READER: Reader = Reader {
     members: |_| Vec::new(),
     // The leader counts its quorum once in the longest election timeout, which is 300 ms.
     steps_down_within_us: 600 * MS,
+    shortest_stall_us: 100 * MS,
     followers_name_leaders: true,
     logs_silence: false,
     without_votes: "The logs hold no votes. A Quorumscope node does not write them.",

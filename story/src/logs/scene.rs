@@ -142,7 +142,8 @@ impl<'a> Scene<'a> {
     /// Whether a stall that ended with this line lasted when the leader was missed.
     pub fn covers(&self, stall: &Event) -> bool {
         let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
-        stall.took >= 500 * MS && stall.at - stall.took <= self.lost + late && stall.at >= self.onset - 5 * SLACK
+        let shortest = self.cluster.reader.shortest_stall_us;
+        stall.took >= shortest && stall.at - stall.took <= self.lost + late && stall.at >= self.onset - shortest
     }
 
     /// The line in which `voter` takes a candidate's request at once.

@@ -34,6 +34,8 @@ pub(super) struct Reader {
     pub steps_down_within_us: i64,
     /// A leader that runs logs which follower it has not heard just before it steps down.
     pub logs_silence: bool,
+    /// With default settings, a shorter stall of the leader causes no election.
+    pub shortest_stall_us: i64,
     /// Followers log each change of leader.
     pub followers_name_leaders: bool,
     /// What to say if the logs hold no vote.

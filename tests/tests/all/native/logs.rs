@@ -1,10 +1,16 @@
 //! `quorumscope open` names the faults of our own nodes from their logs.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::eventually;
 use serde_json::{Value, json};
 
 use super::raft;
+
+/// A node does not log short stalls.
+const LONG_FAULT: Duration = Duration::from_millis(500);
 
 fn story(cluster: &Cluster) -> Value {
     let mut command = cluster.command("open --json");
@@ -54,6 +60,7 @@ fn open_names_a_paused_leader() {
     names("paused", |cluster, leader| {
         cluster.pause(leader);
         cluster.set("key", "meanwhile");
+        sleep(LONG_FAULT);
         cluster.resume();
     });
 }
@@ -64,6 +71,7 @@ fn open_names_a_hanging_disk() {
         cluster.inject(leader, &json!({ "disk_hangs": true }));
         cluster.set("key", "meanwhile");
         eventually("another node leads", || (cluster.leader() != leader).then_some(()));
+        sleep(LONG_FAULT);
         cluster.inject(leader, &json!({}));
     });
 }
