@@ -60,6 +60,7 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         );
     }
     found.sure &= !scene.cluster.rough_clocks || stated(found.cause);
+    found.sure &= !scene.cluster.mixed;
     found.story = format!("{} {}", found.story, scene.election());
     found.lines.extend(scene.missed.into_iter().chain(scene.next.map(|next| next.line)));
     found
@@ -117,6 +118,7 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let removal = scene.events().take_while(|event| event.at <= scene.lost + SLACK).find(|event| match event.what {
         What::Removed => event.peer == Some(leader),
         What::RemovedSelf => event.me == leader,
+        What::Configured | What::Voters if scene.cluster.members[leader].anonymous => false,
         What::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
         // A member that catches up applies old lists.
         What::Voters => event.me == leader && !event.voters.contains(&leader),
@@ -149,12 +151,14 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
     let closed = scene.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
     let story = format!("{name} handed its leadership to {to} at {}.", of_day(at));
-    if closed.is_some() && !scene.has_log() {
+    // A server that logs handovers, and has not logged this one, has no log of that time.
+    let logged = scene.has_log() && (handed.is_some() || !scene.cluster.reader.followers_name_leaders);
+    if closed.is_some() && !logged {
         let story = format!("{story} Its connections then closed, so it was probably being stopped.");
         return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
     }
     // etcd also hands over when it is stopped. A log of only the Raft library's lines does not show the signal.
-    let sure = scene.has_log() && (begun.is_some() || handed.is_none());
+    let sure = logged && (begun.is_some() || handed.is_none());
     let doubt = if sure {
         ""
     } else {
@@ -206,7 +210,7 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         (Some(closed), _) if !ran_on => {
             let (witness, at) = (scene.cluster.name(closed.me), of_day(closed.at));
             let log = if scene.has_log() {
-                "its own log shows no shutdown"
+                "its own log breaks off without a shutdown"
             } else {
                 "without its log, an orderly stop fits too"
             };
@@ -287,7 +291,7 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (end, cluster) = (scene.stepped_down()?, scene.cluster);
     let listed = cluster.before(scene.leader, end.at).take(MAX_READ).find(|event| !event.voters.is_empty());
     let voters: Vec<Who> = listed.map_or_else(|| (0..cluster.members.len()).collect(), |event| event.voters.to_vec());
-    let followers = || voters.iter().copied().filter(|&who| who != scene.leader);
+    let followers = || voters.iter().copied().filter(|&who| who != scene.leader && !cluster.members[who].anonymous);
     let ended = |who: Who| {
         let stop = cluster
             .before(who, end.at)

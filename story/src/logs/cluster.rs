@@ -22,6 +22,8 @@ pub(super) struct Cluster {
     pub files: Vec<usize>,
     /// Some clock is corrected by an estimate that may be seconds off.
     pub rough_clocks: bool,
+    /// A file mixes members, so lines that bear on the causes are left out.
+    pub mixed: bool,
     /// The evidence up to this time was dropped.
     pub thinned: Option<At>,
 }
@@ -31,6 +33,8 @@ pub(super) struct Member {
     pub lane: Lane,
     /// The times of its first and last line, if it has a log.
     pub log: Option<(At, At)>,
+    /// No line tells its id or address. Lists of members never hold it, and it may have a second lane.
+    pub anonymous: bool,
     /// Its lines have no time zone.
     pub zoneless: bool,
     /// Its events, as indexes.
@@ -118,7 +122,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     let found = writers::writers(&gathered, &ours, &story.files);
     let mut events = std::mem::take(&mut gathered.events);
     events.retain(|event| ours.binary_search(&event.source).is_ok());
-    drop_unsigned(&mut events, &gathered, story);
+    let mixed = drop_unsigned(&mut events, &gathered, story);
     let Gathered { sources, names, .. } = &gathered;
     let mut roster = Roster { names, keys: Vec::new(), full: false };
     let telling: BTreeSet<usize> = events.iter().filter(|e| e.what != What::ClockJump).map(|e| e.source).collect();
@@ -139,15 +143,16 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     label(&mut members, &gathered, &lanes, story);
     let files = sources.iter().map(|source| source.file).collect();
     let thinned = gathered.horizons[Worth::Evidence as usize];
-    let mut cluster = Cluster { reader: READERS[reader], members, events, files, rough_clocks: false, thinned };
+    let mut cluster = Cluster { reader: READERS[reader], members, events, files, rough_clocks: false, mixed, thinned };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
     Some(cluster)
 }
 
-/// Where the lines of members alternate without a tag, a line that names no writer may be anybody's.
-fn drop_unsigned(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) {
+/// Where the lines of members alternate without a tag, any of them may have written a line that names no writer.
+/// Returns whether a file does that.
+fn drop_unsigned(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
     let mut turns = BTreeMap::<usize, (Who, usize)>::new();
     for event in events.iter().filter(|event| event.signed) {
         let me = resolve(&gathered.names, event.me, event.at);
@@ -163,6 +168,7 @@ fn drop_unsigned(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story
             "{name} mixes members, so its lines that name no writer are left out; give each member a file of its own."
         )
     }));
+    !turns.is_empty()
 }
 
 fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Option<()> {
@@ -176,7 +182,7 @@ fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Opti
 
 /// A member's id and address, and its name if a line tells it.
 fn describe(key: Result<Who, usize>, names: &Names) -> Member {
-    let Ok(who) = key else { return Member::default() };
+    let Ok(who) = key else { return Member { anonymous: true, ..Member::default() } };
     let text = |who: Who| names.texts[who].clone();
     let addresses = names.addresses.iter().filter(|&(&(_, id), _)| id == who);
     let (id, address) = match addresses.max_by_key(|&(_, since)| since) {

@@ -297,6 +297,12 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
         (has(What::Candidate) && story.arrows.is_empty() && cluster.members.len() > 1)
             .then(|| cluster.reader.without_votes.to_owned()),
+        (!cluster.events.iter().any(|event| matches!(event.what, What::Follower | What::Follows | What::Won))).then(
+            || {
+                "No line tells of a new role. If the logs hold only warnings, collect them at the level info."
+                    .to_owned()
+            },
+        ),
         leaders.is_empty().then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
     ];
     let unseen: Vec<&Led> = leaders.iter().filter(|led| !led.won).collect();

@@ -55,12 +55,14 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|who| cluster.members[who].log);
         first.from = begins.map(|(begin, _)| begin).fold(first.from, At::min);
     }
-    let mut next = None;
+    let (mut next, mut returns) = (None, BTreeMap::new());
     for led in all.iter_mut().rev() {
         if !led.won {
             led.from = led.from.min(next.unwrap_or(At::MAX));
         }
-        led.own_end = own_end(cluster, led);
+        // A line from its next leadership does not end this one.
+        let again = returns.insert(led.leader, led.from).filter(|_| !is_logged(cluster, led));
+        led.own_end = own_end(cluster, led).filter(|end| again.is_none_or(|again| end.at < again));
         let until = led.own_end.map(|end| end.at).into_iter().chain(next).min();
         led.until = until.or_else(|| vanished(cluster, led)).map(|until| until.max(led.from));
         next = Some(led.from);
@@ -127,6 +129,13 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
     };
     let Some(leader) = leader else { return };
     let position = all.partition_point(|led| led.from <= event.at);
+    // Its own log would have told a victory between this line and its next term.
+    if let Some(next) = all.get_mut(position).filter(|next| next.leader == leader && !next.won && event.me == leader)
+        && cluster.members[leader].log.is_some_and(|(_, last)| last >= next.from)
+    {
+        next.from = event.at;
+        return;
+    }
     let earlier = |back: usize| position.checked_sub(back).map(|n| &all[n]);
     let won = event.what == What::Won;
     if let Some(current) = earlier(1).filter(|_| !won) {
@@ -144,6 +153,10 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
         Some(next) if next.leader == leader && event.me != leader && next.from - event.at < STALE => {}
         _ => all.insert(position, Led { won, ..Led::new(life, None, leader, event) }),
     }
+}
+
+fn is_logged(cluster: &Cluster, led: &Led) -> bool {
+    cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
 }
 
 fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {

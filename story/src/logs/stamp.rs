@@ -32,8 +32,9 @@ impl Stamp {
     pub fn refined(self, outer: Option<Stamp>) -> Stamp {
         let Some(outer) = outer else { return self };
         let mut stamp = self;
-        if outer.zoned && !self.zoned {
-            stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: true, ..self };
+        // Two local times may differ too. The collector's counts, because some lines have no other.
+        if !self.zoned {
+            stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: outer.zoned, ..self };
         }
         if stamp.coarse && !outer.coarse && (0..SECOND).contains(&(outer.at - stamp.at)) {
             stamp = Stamp { at: outer.at, coarse: false, ..stamp };

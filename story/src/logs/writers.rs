@@ -90,7 +90,9 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         );
     }
     let members: BTreeSet<Who> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
-    let in_raft = |what| matches!(what, What::Follower | What::Campaign | What::TimedOut | What::Heard | What::Silent);
+    let in_raft = |what| {
+        matches!(what, What::Follower | What::Campaign | What::TimedOut | What::Heard | What::Silent | What::Configured)
+    };
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
     // Each round can settle one more member of a cluster of seven.

@@ -56,13 +56,16 @@ fn answer(story: &Story) -> String {
     if let Some(last) = story.leaders.last() {
         let leader = format!("{}{}", name(story, last.leader), in_term(last));
         sentences.push(match story.leaders.len() - 1 {
-            0 => format!("The only leader was {leader}."),
+            _ if !sentences.is_empty() => format!("The last leader was {leader}."),
+            0 => format!("The input shows one leader, {leader}."),
             1 => format!("The leader changed once. The last leader was {leader}."),
             n => format!("The leader changed {n} times. The last leader was {leader}."),
         });
-        let causes = by_cause(story);
-        let listed: Vec<String> =
-            causes.iter().map(|(cause, all)| format!("{} ({})", cause.name(), all.len())).collect();
+        let mut verdicts = BTreeMap::<String, usize>::new();
+        endings(story).for_each(|(_, ending)| *verdicts.entry(verdict(ending)).or_default() += 1);
+        let mut verdicts: Vec<_> = verdicts.into_iter().collect();
+        verdicts.sort_by_key(|&(_, times)| Reverse(times));
+        let listed: Vec<String> = verdicts.iter().map(|(verdict, times)| format!("{times} × {verdict}")).collect();
         match endings(story).collect::<Vec<_>>()[..] {
             [] => {}
             [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
@@ -88,7 +91,7 @@ fn scope(story: &Story) -> String {
         if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
     });
     format!(
-        "Read {} ({}): {}from {} to {}{}.",
+        "The input has {} ({}): {}from {} to {}{}.",
         count(story.files.len(), "file"),
         story.formats.join(", "),
         lanes.concat(),
@@ -222,13 +225,21 @@ fn checks(story: &Story) -> Vec<Block> {
 
 /// Who is who, each clock, and how much trouble each member had. A column without content is left out.
 fn members(story: &Story) -> Vec<Block> {
-    let mut rows = vec![head(&["member", "id", "address", "clock ahead by", "slow", "contact", "down"])];
+    let mut rows = vec![head(&[
+        "member",
+        "id",
+        "address",
+        "clock ahead by",
+        "warned of slowness",
+        "lost or found a peer",
+        "down",
+    ])];
     let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     for (id, lane) in lanes.take(MAX_ROWS) {
         let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };
         let marks = |kind| {
             let marks = story.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
-            tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "event")
+            tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "time")
         };
         let clock = lane.clock.map(|clock| match (clock.ahead_us, clock.uncertainty_us) {
             (0, 0) => "(the reference)".to_owned(),

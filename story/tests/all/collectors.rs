@@ -125,3 +125,16 @@ fn traces_and_histories_are_no_logs() {
         assert!(!is_log(&bytes[..bytes.len().min(4000)]), "{name}");
     }
 }
+
+#[test]
+fn a_journal_in_another_zone_than_etcd_is_no_jump_of_the_clock() {
+    let files = fault("etcd-3.4-text-slow-disk");
+    // Under systemd, only the Raft library's lines have a time of their own.
+    let journal = edit(&files, |_, line| {
+        let minutes = &line.trim_start_matches("raft")[13..19];
+        let text = if line.starts_with("raft") { line } else { line.split_once(": ").map_or(line, |(_, text)| text) };
+        format!("2026-12-25 03{minutes} host etcd[1]: {text}\n")
+    });
+    let story = read(&journal);
+    assert!(story.end - story.begin < 600_000_000, "{:?}", story.problems);
+}

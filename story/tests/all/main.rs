@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod collectors;
+mod partial;
 mod reports;
 mod samples;
 
