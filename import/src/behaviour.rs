@@ -14,6 +14,7 @@ use crate::itf::{entries, fields, items, show};
 use crate::raft_checks::ElectionSafety;
 use crate::raft_trace::{Place, role};
 use crate::reader::Document;
+use crate::slices::Notation::Json;
 
 /// What specifications call a term, without case and underscores.
 const TERMS: [&str; 8] = ["term", "terms", "currentterm", "view", "currentview", "epoch", "currentepoch", "ballot"];
@@ -44,6 +45,10 @@ pub(crate) struct State<'a> {
 pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Story, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Step);
     behaviour.damaged.iter().for_each(|text| draft.skip(text));
+    if behaviour.damaged.is_empty() && !Json.values(&document.text).next().is_some_and(|all| Json.is_closed(all)) {
+        let text = format!("{} is cut off, so its last states or its lasso may be missing.", document.name);
+        draft.story.problems.push(text);
+    }
     let nodes = behaviour.states.first().map(|first| nodes(&variables(first))).unwrap_or_default();
     let nodes = nodes.into_iter().map(|name| (name.clone(), draft.lane(&name, LaneKind::Member))).collect();
     let mut picture = Picture { draft, nodes, roles: BTreeMap::new(), messages: BTreeMap::new(), safety: None };

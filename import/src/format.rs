@@ -2,6 +2,10 @@
 
 use crate::slices::Notation::{Edn, Json};
 
+/// Parts of lines that only Jepsen writes: a call, or the name of a logger in a file or on the console.
+const JEPSEN_SIGNS: [&str; 6] =
+    ["\t:invoke\t", ":type :invoke", "] jepsen.", " - jepsen.", " jepsen.util - ", " jepsen.core - "];
+
 /// The formats that are read whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Format {
@@ -77,7 +81,7 @@ impl Format {
             Some(Self::CcfTrace)
         } else if has("(?<clock>") {
             Some(Self::ShiViz)
-        } else if has("\t:invoke\t") || ["] jepsen.", " jepsen.util - ", " jepsen.core - "].into_iter().any(has) {
+        } else if JEPSEN_SIGNS.into_iter().any(has) {
             Some(Self::Jepsen)
         } else {
             None

@@ -73,8 +73,8 @@ impl<'a> History<'a> {
         self.operations.iter().map(|it| it.answer.unwrap_or(it.call).at).max().unwrap_or(0)
     }
 
-    /// Draws the operations and checks them.
-    pub(crate) fn draw(mut self) -> Draft<'a> {
+    /// Draws the operations and checks them. `caller` is the format's word for what calls an operation.
+    pub(crate) fn draw(mut self, caller: &str) -> Draft<'a> {
         let end = self.end();
         for operation in &self.operations {
             let kind = match operation.outcome {
@@ -92,7 +92,7 @@ impl<'a> History<'a> {
             )),
             None if self.operations.is_empty() => {}
             None => {
-                let mut check = linearizability::check(&self.operations);
+                let mut check = linearizability::check(&self.operations, caller);
                 if check.holds == Some(false) && !self.is_complete {
                     check.holds = None;
                     check.text += " A damaged entry that is left out may explain it.";

@@ -38,7 +38,7 @@ pub(crate) fn read(documents: &[Document], start: Option<At>) -> Vec<Result<Stor
         let is_copy = |other: &[Entry<'_>]| !other.is_empty() && calls(other) == calls(&entries);
         let copies: Vec<_> = files.extract_if(.., |(_, (other, _))| is_copy(other)).collect();
         let logged = copies.iter().map(|(_, (other, _))| other).chain([&entries]).find_map(|all| all.first()?.wall);
-        let story = history(document, &entries, &damaged).draw().finish().map(|mut story| {
+        let story = history(document, &entries, &damaged).draw("process").finish().map(|mut story| {
             let first = entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
             if let (Axis::Elapsed, None, Some(wall)) = (story.axis, start, logged) {
                 merge::place(&mut story, wall - first);
@@ -104,9 +104,7 @@ fn outcome(word: &str) -> Option<Option<Outcome>> {
 fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
     let fields: BTreeMap<_, _> = notation.fields(map).collect();
     let field = |key| fields.get(key).copied();
-    // A map that is cut off has no closing brace, or that brace belongs to its last item.
-    let end = |text: &str| text.as_bytes().as_ptr_range().end;
-    if !map.ends_with('}') || end(notation.items(map).last()?) == end(map) {
+    if !notation.is_closed(map) {
         return None;
     }
     Some(Entry {

@@ -53,7 +53,8 @@ enum Finding {
     Holds,
 }
 
-pub(crate) fn check(operations: &[Operation]) -> Check {
+/// `caller` is the format's word for what calls an operation.
+pub(crate) fn check(operations: &[Operation], caller: &str) -> Check {
     let mut registers: BTreeMap<&Option<String>, Vec<&Operation>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Failed) {
         registers.entry(&operation.key).or_default().push(operation);
@@ -78,7 +79,7 @@ pub(crate) fn check(operations: &[Operation]) -> Check {
         Finding::Undecided => check.text = format!("The search for an order of {count} operations ran out of steps."),
         Finding::Fails { order, is_first, .. } => {
             check.holds = Some(false);
-            explain(&mut check, operations, order);
+            explain(&mut check, operations, order, caller);
             check.text += if is_first { "" } else { " An earlier answer may fail, too: the search ran out of steps." };
         }
     }
@@ -240,7 +241,7 @@ impl Store {
 }
 
 /// Names the operation whose answer fits no order, the last write before it, and the operations that overlap it.
-fn explain(check: &mut Check, operations: &[Operation], order: u64) {
+fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str) {
     let Some(culprit) = operations.iter().find(|operation| answered(operation) == Some(order)) else { return };
     let others = || operations.iter().filter(|it| it.key == culprit.key && answered(it) != Some(order));
     let is_write = |operation: &&Operation| !matches!(operation.action, Some(Action::Read(_)));
@@ -248,10 +249,10 @@ fn explain(check: &mut Check, operations: &[Operation], order: u64) {
     let last_write = before.max_by_key(|write| answered(write));
     let overlaps = |it: &&Operation| it.call.order < order && answered(it).is_some_and(|end| end > culprit.call.order);
     check.at = culprit.answer.map(|answer| answer.at);
-    check.text = format!("No order explains \"{}\" of process {}.", cut(&culprit.text), culprit.process);
+    check.text = format!("No order explains \"{}\" of {caller} {}.", cut(&culprit.text), culprit.process);
     if let Some(write) = last_write {
         let (text, process) = (cut(&write.text), write.process);
-        check.text += &format!(" The last write that ended before it began is \"{text}\" of process {process}.");
+        check.text += &format!(" The last write that ended before it began is \"{text}\" of {caller} {process}.");
     }
     let quoted = [culprit].into_iter().chain(last_write).chain(others().filter(overlaps).take(MAX_QUOTED));
     check.lines = quoted.flat_map(Operation::lines).collect();

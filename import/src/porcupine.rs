@@ -25,7 +25,7 @@ const MIN_WALL_NANOSECONDS: At = 1_000_000_000_000_000_000;
 const RANK_STEP: u64 = 100;
 
 pub(crate) fn read(document: &Document) -> Result<Story, String> {
-    operations(document).draw().finish()
+    operations(document).draw("client").finish()
 }
 
 /// The operations of all partitions, with the annotations and with Porcupine's own result.

@@ -112,9 +112,13 @@ impl Reader {
     pub fn finish(mut self) -> Story {
         self.end_file();
         let mut stories: Vec<Story> = self.logs.map(Logs::finish).into_iter().collect();
-        self.documents.sort_by_key(|document| document.format);
+        // Saved stories come last, because they yield to the other files.
+        self.documents.sort_by_key(|document| (document.format == Format::Story, document.format));
         for alike in self.documents.chunk_by(|one, other| one.format == other.format) {
-            for result in read(alike, self.history_start) {
+            for (place, mut result) in read(alike, self.history_start).into_iter().enumerate() {
+                if alike[0].format == Format::Story {
+                    result = result.and_then(|story| saved::apart(&alike[place].name, story, &stories));
+                }
                 match result {
                     Ok(story) => stories.push(story),
                     Err(problem) => self.problems.push(problem),
@@ -202,7 +206,10 @@ impl Reader {
     fn end_file(&mut self) {
         if let Packing::Gzip { mut decoder, .. } = std::mem::take(&mut self.packing) {
             let result = decoder.try_finish();
-            self.take(decoder.get_ref());
+            let text = decoder.get_ref();
+            // The half line before a cut would get a sentence of its own.
+            let last_line_end = text.iter().rposition(|byte| *byte == b'\n').filter(|_| result.is_err());
+            self.take(last_line_end.map_or(&text[..], |end| &text[..=end]));
             if result.is_err() && !matches!(self.content, Content::Refused) {
                 self.stop("is gzip that is cut off or damaged; only its first part is read");
                 self.packing = Packing::Unknown;
@@ -218,8 +225,12 @@ impl Reader {
         }
         self.choose();
         if let Content::Held(format, held) = std::mem::take(&mut self.content) {
-            self.held_bytes += held.len();
             let text = String::from_utf8_lossy(&held).trim_start_matches('\u{feff}').replace("\r\n", "\n");
+            if let Some(first) = self.documents.iter().find(|document| document.text == text) {
+                self.problems.push(format!("{} has the same content as {} and is left out.", self.name, first.name));
+                return;
+            }
+            self.held_bytes += held.len();
             self.documents.push(Document { name: self.name.clone(), format, text });
         }
     }

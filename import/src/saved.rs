@@ -2,7 +2,9 @@
 //!
 //! The report and the page index with a story's ids and subtract its times, so both are checked here.
 
-use quorumscope_story::Story;
+use std::collections::BTreeSet;
+
+use quorumscope_story::{Lane, LaneKind, Story};
 
 use crate::merge::{self, MAX_AT};
 use crate::reader::Document;
@@ -32,4 +34,20 @@ pub(crate) fn read(document: &Document) -> Result<Story, String> {
     }
     merge::sort(&mut story);
     Ok(story)
+}
+
+/// Refuses a saved story that shares a member with another story. Together they would show members and terms twice.
+pub(crate) fn apart(name: &str, story: Story, others: &[Story]) -> Result<Story, String> {
+    fn members(story: &Story) -> impl Iterator<Item = &Lane> {
+        story.lanes.iter().filter(|lane| lane.kind == LaneKind::Member)
+    }
+    fn names(lane: &Lane) -> impl Iterator<Item = &String> {
+        lane.id.iter().chain([&lane.name])
+    }
+    let known: BTreeSet<_> = others.iter().flat_map(members).flat_map(names).collect();
+    let shared = members(&story).find(|lane| names(lane).any(|name| known.contains(name)));
+    match shared.map(|lane| lane.name.clone()) {
+        Some(member) => Err(format!("{name} is left out, because another file tells of {member}, too; open it alone.")),
+        None => Ok(story),
+    }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quorumscope_story::{At, Axis, LaneId, LaneKind, LineId, MarkKind, Story};
 use regex_lite::Regex;
 
-use crate::draft::{Draft, MAX_LANES, Violation};
+use crate::draft::{Draft, MAX_LANES, Violation, cut};
 use crate::format::is_clock_line;
 use crate::reader::Document;
 
@@ -125,11 +125,28 @@ fn is_count(text: &str) -> bool {
     text.starts_with(|sign: char| sign.is_ascii_digit()) && after.starts_with('}')
 }
 
+/// The highest own count of each host. A clock that knows of a later event is no violation: the log may be incomplete.
+fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a str, u64> {
+    let mut lasts = BTreeMap::new();
+    for event in events {
+        let last = lasts.entry(event.host).or_insert(0);
+        *last = event.count(event.host).max(*last);
+    }
+    let mut known = events.iter().flat_map(|event| &event.clock);
+    if let Some((host, count)) = known.find(|(host, count)| **count > lasts.get(host.as_str()).copied().unwrap_or(0)) {
+        let text = format!("Event {count} of {} is absent; a file may be cut off or missing.", cut(host));
+        draft.story.problems.push(text);
+    }
+    lasts
+}
+
 /// Draws events that are in causal order. Returns the first one whose clock contradicts the others.
 fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
     let mut drawn: BTreeMap<(&str, u64), (&Event<'_>, At)> = BTreeMap::new();
     let mut latest: BTreeMap<&str, (&Event<'_>, At)> = BTreeMap::new();
     let mut violation = None;
+    let lasts = last_counts(draft, events);
+    let is_logged = |host: &str, count: u64| lasts.get(host).is_some_and(|last| count <= *last);
     for event in events {
         let (host, previous) = (event.host, latest.get(event.host).copied());
         let known = |other: &str| previous.map_or(0, |(previous, _)| previous.count(other));
@@ -145,7 +162,7 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
                 event.count(host)
             ))
         } else if let Some((other, count)) =
-            news().find(|(other, count)| !drawn.contains_key(&(other.as_str(), **count)))
+            news().find(|(other, count)| is_logged(other, **count) && !drawn.contains_key(&(other.as_str(), **count)))
         {
             Some(format!("An event of {host} depends on event {count} of {other}, which does not come before it."))
         } else {

@@ -41,6 +41,13 @@ impl Notation {
         self.items(self.field(value, key).unwrap_or_default())
     }
 
+    /// Whether this object or map is complete. One that is cut off has no closing brace, or that brace belongs to its
+    /// last item.
+    pub(crate) fn is_closed(self, map: &str) -> bool {
+        let end = |text: &str| text.as_bytes().as_ptr_range().end;
+        map.ends_with('}') && self.items(map).last().is_none_or(|last| end(last) != end(map))
+    }
+
     /// The first value and the text after it. `None` at the end and at a closing bracket.
     pub(crate) fn first(self, text: &str) -> Option<(&str, &str)> {
         let bytes = text.as_bytes();

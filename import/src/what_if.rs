@@ -8,6 +8,8 @@ use std::fmt::Write as _;
 
 use quorumscope_story::{At, LaneId, LaneKind, Span, SpanKind, Story, time};
 
+use crate::format::Format;
+
 /// The laboratory names its nodes `n1` to `n99`.
 pub(crate) const MAX_NODES: usize = 99;
 
@@ -31,6 +33,8 @@ struct Member<'a> {
     name: &'a str,
     term: Option<u64>,
     length: Option<u64>,
+    /// How much of the leader's log it has, as a leader last reported.
+    matched: Option<u64>,
     role: Option<SpanKind>,
 }
 
@@ -41,12 +45,20 @@ struct Member<'a> {
 pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
     let at = at.min(story.end).max(story.begin);
     let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
-    let members: Vec<_> = lanes.filter_map(|(id, lane)| member(story, id, &lane.name, at)).collect();
+    let mut members: Vec<_> = lanes.filter_map(|(id, lane)| member(story, id, &lane.name, at)).collect();
     if members.iter().all(|member| member.term.is_none() && member.role.is_none()) {
         return Err(WhatIfError::NoMembers);
     }
     if members.len() > MAX_NODES {
         return Err(WhatIfError::TooManyMembers(members.len()));
+    }
+    let leading = story.leaders.iter().rfind(|it| it.from <= at && it.until.is_none_or(|until| at < until));
+    // Only a leader keeps match indexes current. It reports 0 for a member that has not answered it yet.
+    let leader = members.iter().find(|member| leading.is_some_and(|it| it.leader == member.lane));
+    if let Some(whole) = leader.and_then(|leader| leader.matched).filter(|index| *index > 0) {
+        for member in &mut members {
+            member.length = member.matched.filter(|index| *index > 0).map(|index| index.min(whole));
+        }
     }
     let nodes = || (1..).zip(&members);
     let names: Vec<_> = nodes().map(|(node, member)| format!("n{node} is {}", member.name)).collect();
@@ -69,7 +81,6 @@ pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
     for (node, _) in nodes().filter(|(_, member)| is_down(member)) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
     }
-    let leading = story.leaders.iter().rfind(|it| it.from <= at && it.until.is_none_or(|until| at < until));
     let leads = |member: &Member<'_>| leading.is_some_and(|it| it.leader == member.lane) && !is_down(member);
     if let Some((node, _)) = nodes().find(|(_, member)| leads(member)) {
         toml += "\n# A run cannot begin with a leader, so the story's leader stands for the next term at once.\n";
@@ -99,16 +110,27 @@ fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Memb
         name,
         // A number of TOML has 63 bits, and the run needs terms above this one.
         term: term.filter(|term| *term < 1 << 53),
-        length: number("last_index").or_else(|| number("match")),
+        length: number("last_index").filter(|_| has_current_indexes(story)),
+        matched: number("match"),
         role: past().next_back().filter(|span| at <= span.until).map(|span| span.kind),
     })
+}
+
+/// A state trace tells the last index with every event. The log of a server tells it only at a start, an election or a
+/// snapshot, and the index grows unseen between them. Histories add no members.
+fn has_current_indexes(story: &Story) -> bool {
+    let formats = [Format::EtcdTrace, Format::CcfTrace, Format::Jepsen, Format::Porcupine].map(Format::name);
+    story.formats.iter().all(|format| formats.contains(&format.as_str()))
 }
 
 /// Writes `[logs]`, and returns whether a log has entries.
 fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
     let lengths = || members.iter().filter_map(|member| member.length);
     let (Some(shortest), Some(longest @ 1..)) = (lengths().min(), lengths().max()) else {
-        *toml += "# The story tells of no entries, so the logs begin empty.\n";
+        *toml += match lengths().next() {
+            Some(_) => "# The story tells of no entries, so the logs begin empty.\n",
+            None => "# The input does not tell the log lengths of this moment, so the logs begin empty.\n",
+        };
         return false;
     };
     let cut = shortest.min(longest.saturating_sub(MAX_ENTRIES));

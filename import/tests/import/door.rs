@@ -181,3 +181,33 @@ fn mutated_input_never_panics_and_gives_a_valid_story() {
         }
     }
 }
+
+#[test]
+fn a_document_that_is_given_twice_counts_once() {
+    for text in DOCUMENTS.map(sample) {
+        let mut once = open(&text);
+        once.problems.push("file2 has the same content as file1 and is left out.".into());
+        assert!(reader(&[&text, &text]).finish() == once, "{:?}", once.formats);
+    }
+}
+
+#[test]
+fn a_saved_story_yields_to_a_file_that_tells_of_the_same_member() {
+    let log = sample("etcd-server-e1.log");
+    let changes: [fn(&mut quorumscope_story::Lane); 2] = [|lane| lane.id = None, |lane| lane.name.insert(0, 'x')];
+    for change in changes {
+        let mut watched = open(&log);
+        watched.lanes.iter_mut().for_each(change);
+        let story = reader(&[&log, &saved(&watched)]).finish();
+        assert_eq!((story.lanes, story.leaders), (open(&log).lanes, open(&log).leaders));
+        assert!(story.problems.last().is_some_and(|problem| problem.starts_with("file2 is left out")));
+    }
+    assert_eq!(reader(&[saved(&open(&sample(ETCD_TRACE))), log]).finish().formats.len(), 2);
+}
+
+#[test]
+fn a_log_in_gzip_that_is_cut_off_gets_one_sentence() {
+    let packed = gzip(sample("etcd-server-e1.log").as_bytes());
+    let problems = reader(&[&packed[..packed.len() * 3 / 4]]).finish().problems;
+    assert_eq!(problems, ["file1 is gzip that is cut off or damaged; only its first part is read."]);
+}

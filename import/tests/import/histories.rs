@@ -60,6 +60,7 @@ fn every_form_of_a_history_gives_the_same_finding() {
         logged("INFO  jepsen.util - "),
         logged("2026-12-18 22:53:39,812{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
         plain.lines().map(|map| format!("INFO  jepsen.core - {map}\n")).collect(),
+        format!("INFO [2026-12-18 22:53:39,800] jepsen test runner - jepsen.core Running test\n{plain}"),
         json.to_owned(),
     ] {
         let story = open(&form);
@@ -161,6 +162,7 @@ fn the_porcupine_sample_fails_at_its_stale_read_as_json_and_as_html() {
         assert_eq!(lanes(&story), ["client 0", "client 1", "client 2", "n1"]);
         assert_eq!(alarms(&story), ["linearizability", "Porcupine's own model"]);
         let found = &story.checks[0];
+        assert!(found.text.contains("of client 1") && !found.text.contains("process"), "{}", found.text);
         assert_eq!((found.at, numbers(&story, &found.lines)), (Some(55_000), vec![line, line]));
         let outlined = story.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));
         assert_eq!(outlined.map(|span| &span.text).collect::<Vec<_>>(), ["write(2)", "read() = 1"]);

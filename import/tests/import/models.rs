@@ -69,3 +69,12 @@ fn tlc_converts_to_itf_with_the_same_values_and_lasso() {
         assert_eq!(serde_json::from_str::<serde_json::Value>(&itf).expect("it is JSON")["loop"].as_u64(), back);
     }
 }
+
+#[test]
+fn a_counterexample_that_is_cut_off_anywhere_gets_one_sentence() {
+    let text = sample("tlc-lasso.json");
+    assert_eq!(open(&text).problems, [""; 0]);
+    for end in text.len() / 3..text.trim_end().len() {
+        assert_eq!(open(&text[..end]).problems.len(), 1, "{}", &text[..end]);
+    }
+}

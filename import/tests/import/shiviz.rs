@@ -45,7 +45,7 @@ fn a_files_own_expression_and_delimiter_are_used() {
 fn clocks_that_skip_or_contradict_are_drawn_and_named() {
     for (old, new, line) in [
         (r#"{"n1":7,"#, r#"{"n1":8,"#, 16),
-        (r#"{"n1":7, "n2":3"#, r#"{"n1":7, "n2":9"#, 16),
+        (r#"{"n1":2}"#, r#"{"n1":2, "n2":3}"#, 8),
         (r#"{"n1":5, "n2":3, "n3":2}"#, r#"{"n1":5, "n2":2, "n3":2}"#, 26),
     ] {
         let story = open(&sample(SAMPLE).replace(old, new));
@@ -74,4 +74,11 @@ fn a_quorumscope_trace_converts_to_shiviz_and_does_not_open() {
     assert_eq!((lanes(&story), alarms(&story)), (vec!["n1", "n2", "n3"], vec![]));
     assert!(story.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
     assert_eq!(open(&trace).problems, ["file1 is a Quorumscope trace; use `quorumscope trace show`."]);
+}
+
+#[test]
+fn a_log_that_is_cut_off_is_a_problem_and_no_violation() {
+    let story = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
+    assert_eq!(alarms(&story), [""; 0]);
+    assert_eq!(story.problems, ["Event 3 of n2 is absent; a file may be cut off or missing."]);
 }

@@ -60,3 +60,24 @@ fn the_logs_of_servers_give_their_leader_and_a_history_gives_a_sentence() {
     assert_eq!(run.leader().map(|node| node.0), Some(leadership.leader.0 + 1));
     assert_eq!(what_if(&open(&sample(JEPSEN)), 0), Err(WhatIfError::NoMembers));
 }
+
+#[test]
+fn the_old_indexes_in_the_logs_of_servers_are_no_log_lengths() {
+    let story = crate::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
+    assert!(story.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
+    assert!(states(&start(&story, story.end)).iter().all(|(_, length)| *length == 0));
+    assert!(what_if(&story, story.end).is_ok_and(|toml| toml.contains("does not tell the log lengths")));
+}
+
+#[test]
+fn match_indexes_count_only_under_a_leader_and_none_exceeds_its_own() {
+    let mut story = open(&sample(ETCD_TRACE));
+    story.formats = vec!["etcd status".into()];
+    for value in story.values.iter_mut().filter(|value| value.name == "last_index") {
+        value.name = "match".into();
+        value.value = ["0", "8", "9", "5"][value.lane.expect("it is a member's").0 as usize].into();
+    }
+    assert_eq!(states(&start(&story, story.end)), [5, 8, 8, 5].map(|length| (2, length)));
+    story.leaders.clear();
+    assert_eq!(states(&start(&story, story.end)), [(2, 0); 4]);
+}
