@@ -90,13 +90,15 @@ fn scope(story: &Story) -> String {
         let n = story.lanes.iter().filter(|lane| lane.kind == kind).count();
         if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
     });
+    // A last state is drawn one step wide.
+    let last_step = story.marks.last().filter(|_| story.axis == Axis::Step);
     format!(
         "The input has {} ({}): {}from {} to {}{}.",
         count(story.files.len(), "file"),
         story.formats.join(", "),
         lanes.concat(),
         time::format(story.axis, story.begin),
-        time::format(story.axis, story.end),
+        time::format(story.axis, last_step.map_or(story.end, |mark| mark.at)),
         if story.axis == Axis::Wall { " UTC" } else { "" },
     )
 }
