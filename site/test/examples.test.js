@@ -29,7 +29,7 @@ const LIMITS = { explore: "--seeds 6..7", exhaust: "--max-seconds 1" };
 
 function quorumscope(line) {
   const command = line.split(" ")[0];
-  const limited = `${line.replace(/ --(seeds|max-seconds) \S+/, "")} ${LIMITS[command] ?? ""}`;
+  const limited = LIMITS[command] ? `${line.replace(/ --(seeds|max-seconds) \S+/, "")} ${LIMITS[command]}` : line;
   const { status, stdout, stderr } = spawnSync("sh", ["-c", `"$0" ${limited}`, binary], { cwd, maxBuffer: 1 << 26 });
   const allowed = [0, /--rule-off|--liars/.test(line) && 1, command === "exhaust" && 4];
   assert.ok(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`);
