@@ -28,6 +28,7 @@ use crate::conviction::Conviction;
 use crate::crypto::Claim;
 use crate::entry::Proposal;
 use crate::membership::{Edge, MembershipChange};
+use crate::snapshot::Taken;
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Ticket, Wall};
 
@@ -159,15 +160,7 @@ pub enum Input<M> {
     /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
     Reconfigure(Box<MembershipChange>),
     /// The snapshot that [`Effect::Snapshot`] asked for is made.
-    SnapshotTaken {
-        /// The last entry applied to the state that it holds.
-        index: LogIndex,
-        /// Digest of that state.
-        digest: Digest,
-        /// State and sessions, as the machine writes them.
-        #[serde(with = "crate::readable")]
-        data: Bytes,
-    },
+    SnapshotTaken(Box<Taken>),
     /// The part of the state that [`Effect::Project`] asked for.
     Projected {
         /// The last entry applied to the state that it is a part of.
@@ -195,6 +188,11 @@ pub enum Input<M> {
 }
 
 impl<M> Input<M> {
+    /// Reports a snapshot whose bytes are not hashed yet.
+    pub fn snapshot_taken(index: LogIndex, digest: Digest, data: Bytes) -> Self {
+        Self::SnapshotTaken(Box::new(Taken { index, digest, data, hash: None }))
+    }
+
     /// Converts the message type. Returns `None` if `own` does.
     pub fn with_message<N>(self, own: impl FnOnce(M) -> Option<N>) -> Option<Input<N>> {
         Some(match self {
@@ -206,7 +204,7 @@ impl<M> Input<M> {
             Self::Written(ticket) => Input::Written(ticket),
             Self::Applied { through, results } => Input::Applied { through, results },
             Self::Reconfigure(change) => Input::Reconfigure(change),
-            Self::SnapshotTaken { index, digest, data } => Input::SnapshotTaken { index, digest, data },
+            Self::SnapshotTaken(taken) => Input::SnapshotTaken(taken),
             Self::Projected { index, digest, data } => Input::Projected { index, digest, data },
             Self::TakeSnapshot => Input::TakeSnapshot,
             Self::ExpiryAt(at) => Input::ExpiryAt(at),

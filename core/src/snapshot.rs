@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::types::{Digest, LogIndex, Term, Wall};
 
@@ -22,6 +23,20 @@ pub struct Base {
 impl Base {
     /// Nothing was compacted away.
     pub const NONE: Self = Self { index: LogIndex::ZERO, term: Term(0) };
+}
+
+/// The state that an executor has serialized for a protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Taken {
+    /// The last entry applied to the state.
+    pub index: LogIndex,
+    /// Digest of that state.
+    pub digest: Digest,
+    /// State and sessions, as the machine writes them.
+    #[serde(with = "crate::readable")]
+    pub data: Bytes,
+    /// The SHA-256 of `data`, which a checkpoint names. With `None`, a Byzantine protocol computes it within its step.
+    pub hash: Option<Hash256>,
 }
 
 /// What a snapshot stands for.

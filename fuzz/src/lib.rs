@@ -320,7 +320,7 @@ impl Node {
             9 => Input::TakeSnapshot,
             10 => {
                 let index = self.snapshot.take()?;
-                Input::SnapshotTaken { index, digest: Digest(index.0), data: bytes.bytes().into() }
+                Input::snapshot_taken(index, Digest(index.0), bytes.bytes().into())
             }
             12 => {
                 let index = self.projected.take()?;

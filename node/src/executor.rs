@@ -18,7 +18,7 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effects, EffectsOf, Input, OperatorAnswer, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::Log;
 use quorumscope_core::record::{Body, DropReason, NodeState, NodeStatus, Progress, Record, Recordable, Role};
-use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::snapshot::{Base, Snapshot, Taken};
 use quorumscope_core::storage::{DiskImage, Format, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Now, RecordId, Span, Ticket, Time, Wall};
 
@@ -32,7 +32,7 @@ mod state;
 use effects::names_edges;
 pub use output::Report;
 pub(crate) use output::{Outgoing, Output};
-pub(crate) use state::{FinishedSnapshot, State};
+pub(crate) use state::State;
 
 /// A frame of the relay holds this much of a log. The relay's clients may not fill a log beyond it, and observers of a
 /// longer log see only its end.
@@ -323,11 +323,10 @@ impl<P: Recordable> Executor<P> {
     }
 
     /// A snapshot of a state is made.
-    pub(crate) fn on_snapshot_made(&mut self, made: FinishedSnapshot) {
+    pub(crate) fn on_snapshot_made(&mut self, taken: Taken) {
         let now = self.read_clock();
-        let FinishedSnapshot { index, digest, data } = made;
-        let first = self.record(None, Body::SnapshotTaken { index, bytes: data.len() as u64 });
-        self.step(now, first, Input::SnapshotTaken { index, digest, data });
+        let first = self.record(None, Body::SnapshotTaken { index: taken.index, bytes: taken.data.len() as u64 });
+        self.step(now, first, Input::SnapshotTaken(Box::new(taken)));
     }
 
     /// Handles a snapshot request.

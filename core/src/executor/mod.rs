@@ -152,7 +152,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
             Effect::Apply { from, through } => self.apply(from, through, report_all)?,
             Effect::Snapshot { .. } => {
                 let (digest, data) = self.machine.snapshot(None);
-                self.reports.push_back(Input::SnapshotTaken { index: self.applied, digest, data });
+                self.reports.push_back(Input::snapshot_taken(self.applied, digest, data));
             }
             Effect::Project { edge, .. } => {
                 let (digest, data) = self.machine.snapshot(Some(&edge.ranges));

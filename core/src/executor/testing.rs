@@ -70,7 +70,7 @@ impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
             Effect::Broken(fact) => self.broken = Some(fact),
             Effect::Snapshot { index } => {
                 let (digest, data) = self.machine.snapshot(None);
-                task = Some(Task::Report(Input::SnapshotTaken { index, digest, data }));
+                task = Some(Task::Report(Input::snapshot_taken(index, digest, data)));
             }
             Effect::Restore { index } => {
                 self.executor.execute(effect, true, drop).unwrap();

@@ -52,6 +52,11 @@ impl Checkpoint {
     /// The checkpoint of this snapshot.
     #[must_use]
     pub fn of(sequence: Sequence, snapshot: &Snapshot) -> Self {
+        Self::with_hash(sequence, snapshot, Hash256::of(&snapshot.data))
+    }
+
+    /// The same, if the hash of the snapshot's bytes is known.
+    pub(crate) fn with_hash(sequence: Sequence, snapshot: &Snapshot, hash: Hash256) -> Self {
         let SnapshotMeta { index, term, log_time, membership, digest, .. } = &snapshot.meta;
         Self {
             sequence,
@@ -61,7 +66,7 @@ impl Checkpoint {
             membership: Self::membership_hash(membership),
             digest: *digest,
             bytes: snapshot.data.len() as u64,
-            snapshot: Hash256::of(&snapshot.data),
+            snapshot: hash,
         }
     }
 

@@ -370,7 +370,7 @@ impl<P: Subject> World<P> {
         let stamp = self.stamp(index, Some(cause));
         let first = self.recorder.emit(stamp, || Body::SnapshotTaken { index: through, bytes });
         self.watch_state(index, through, machine.digest());
-        self.step_node(index, first, Input::SnapshotTaken { index: through, digest, data });
+        self.step_node(index, first, Input::snapshot_taken(through, digest, data));
     }
 
     /// Keeps the state as it is now; the part that an edge needs is made of it while the node goes on.

@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::record::Recordable;
-use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta, Taken};
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::Executor;
@@ -23,27 +23,22 @@ pub(crate) struct State {
     machine: Sessions<KeyValue>,
     snapshot: Option<Arc<Snapshot>>,
     entries: Vec<Arc<Entry>>,
-}
-
-/// A snapshot's state.
-#[derive(Debug)]
-pub(crate) struct FinishedSnapshot {
-    pub(crate) index: LogIndex,
-    pub(crate) digest: Digest,
-    pub(crate) data: Bytes,
+    /// Whether the protocol signs the hash of its snapshots. Hashing a large state would stop the loop too.
+    hashed: bool,
 }
 
 impl State {
     /// Makes the snapshot, in time proportional to the state. `None`: the last snapshot is unreadable.
-    pub(crate) fn make(self) -> Option<FinishedSnapshot> {
-        let Self { index, mut machine, snapshot, entries } = self;
+    pub(crate) fn make(self) -> Option<Taken> {
+        let Self { index, mut machine, snapshot, entries, hashed } = self;
         if let Some(snapshot) = snapshot {
             machine.restore(&snapshot.data).ok()?;
         }
         for entry in entries {
             machine.apply_entry(&entry);
         }
-        Some(FinishedSnapshot { index, digest: machine.snapshot_digest(), data: machine.snapshot() })
+        let data = machine.snapshot();
+        Some(Taken { index, digest: machine.snapshot_digest(), hash: hashed.then(|| Hash256::of(&data)), data })
     }
 }
 
@@ -51,12 +46,13 @@ impl<P: Recordable> Executor<P> {
     /// The applied state, for another thread.
     pub(crate) fn state(&self) -> State {
         let (index, from) = (self.applied, self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index));
+        let hashed = self.keys.is_some();
         if from > index || self.log.base().index > from {
             // A received snapshot has replaced the log, and the machine has not restored it yet.
-            return State { index, machine: self.machine.clone(), snapshot: None, entries: Vec::new() };
+            return State { index, machine: self.machine.clone(), snapshot: None, entries: Vec::new(), hashed };
         }
         let entries = (from.0..index.0).filter_map(|before| self.log.get(LogIndex(before + 1)).cloned()).collect();
-        State { index, machine: Sessions::default(), snapshot: self.snapshot.clone(), entries }
+        State { index, machine: Sessions::default(), snapshot: self.snapshot.clone(), entries, hashed }
     }
 
     /// Describes the applied state, without its digest. `None` before the first entry, and while a snapshot is installed.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
 use quorumscope_core::record::Role;
+use quorumscope_core::snapshot::Taken;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span, Ticket};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 use super::relay::Relay;
 use crate::clock::Clock;
 use crate::disk::Disk;
-use crate::executor::{Executor, FinishedSnapshot};
+use crate::executor::Executor;
 use crate::gateway::Gateway;
 use crate::handle::{Control, FORMAT_KEY};
 use crate::link::LinkEvent;
@@ -40,7 +41,7 @@ const EVENTS_PER_TURN: usize = 1_024;
 const MAX_QUEUED_WRITES: usize = 65_536;
 
 /// A snapshot with the time at which it was asked for, or the reason why there is none.
-type Made = Result<(Mono, FinishedSnapshot), String>;
+type Made = Result<(Mono, Taken), String>;
 
 /// A node between its start and its end.
 pub(super) struct EventLoop<P: Native> {

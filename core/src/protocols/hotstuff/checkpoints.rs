@@ -10,14 +10,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::message::{Message, SignedCheckpoint};
 use super::{Committed, Effects, Event, HotStuff, Root};
 use crate::replica::kernel::Execution;
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::types::{Digest, LogIndex, NodeId, Sequence};
+use crate::snapshot::Taken;
+use crate::types::{NodeId, Sequence};
 
 /// Words for checkpoints that are further ahead of the stable one are not kept: a node that is so far behind is helped
 /// with a proof.
@@ -41,9 +40,9 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// A snapshot is made: what it is is signed and said.
-    pub(super) fn on_snapshot_taken(&mut self, index: LogIndex, digest: Digest, data: Bytes, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, taken: Taken, out: &mut Effects) {
         let (next, end) = (self.low().next(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
-        let Some(taken) = self.snapshots.taken(&self.kernel, next, end, (index, digest, data)) else { return };
+        let Some(taken) = self.snapshots.taken(&self.kernel, next, end, taken) else { return };
         let checkpoint = taken.checkpoint;
         if self.is_end(checkpoint.sequence) {
             self.snapshots.end = Some(taken);

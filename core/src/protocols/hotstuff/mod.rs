@@ -224,7 +224,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Requests(bundles) => self.kernel.pool.take_in(now.mono, bundles, out),
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(index, digest, data, out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
             // Snapshots are made where all replicas make them, and of the whole.
             Input::TakeSnapshot | Input::Projected { .. } => {}
             Input::ExpiryAt(at) => self.kernel.expiry = at,

@@ -179,7 +179,7 @@ impl<R: Rules> Hybrid<R> {
             | Input::Requests(_)
             | Input::Forged { .. }
             | Input::Reconfigure(_)
-            | Input::SnapshotTaken { .. }
+            | Input::SnapshotTaken(_)
             | Input::Projected { .. }
             | Input::TakeSnapshot
             | Input::Read(_)

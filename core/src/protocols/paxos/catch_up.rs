@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDown};
 use crate::entry::Entry;
 use crate::rules::Rules;
-use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta};
-use crate::types::{Digest, LogIndex, Mono, NodeId};
+use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta, Taken};
+use crate::types::{LogIndex, Mono, NodeId};
 
 /// One answer carries at most this many values, however short they are.
 const MAX_VALUES: u32 = 256;
@@ -146,7 +144,7 @@ impl<R: Rules> Paxos<R> {
         index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, index: LogIndex, digest: Digest, data: Bytes, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, Taken { index, digest, data, .. }: Taken, out: &mut Effects) {
         self.catch_up.taking = false;
         let Some(last) = self.log.get(index).filter(|_| self.can_snapshot(index)) else { return };
         let membership = self.members.at(index.next()).clone();

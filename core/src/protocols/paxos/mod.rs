@@ -143,7 +143,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::Reconfigure(change) => self.on_reconfigure(&change, out),
             Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(index, digest, data, out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
             Input::ExpiryAt(at) => self.expiry = at,
             Input::Requests(_)
             | Input::Forged { .. }

@@ -77,7 +77,7 @@ impl Cluster {
                         inputs.push_back(Input::Applied { through, results: vec![] });
                     }
                     Effect::Snapshot { index } => {
-                        inputs.push_back(Input::SnapshotTaken { index, digest: Digest(0), data: "ten bytes.".into() });
+                        inputs.push_back(Input::snapshot_taken(index, Digest(0), "ten bytes.".into()));
                     }
                     Effect::Answer { outcome, .. } => self.answers.push(outcome),
                     Effect::Read { index, .. } => self.reads.push(index),

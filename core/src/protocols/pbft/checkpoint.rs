@@ -13,16 +13,14 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::event::{Event, Ignored};
 use super::message::Message;
 use super::{Effects, Pbft};
 use crate::crypto::Signature;
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::snapshot::Snapshot;
-use crate::types::{Digest, LogIndex, NodeId, Now};
+use crate::snapshot::{Snapshot, Taken};
+use crate::types::{NodeId, Now};
 
 impl<R: Rules> Pbft<R> {
     /// The newest stable snapshot of this replica, durable or on its way to the disk.
@@ -31,7 +29,7 @@ impl<R: Rules> Pbft<R> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: (LogIndex, Digest, Bytes), out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: Taken, out: &mut Effects) {
         let (low, end) = (self.low(), self.ended.zip(self.successors.as_ref()));
         let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let checkpoint @ Checkpoint { sequence, index, .. } = made.checkpoint;

@@ -135,7 +135,7 @@ impl<R: Rules> Pbft<R> {
             | Input::Requests(_)
             | Input::Forged { .. }
             | Input::Reconfigure(_)
-            | Input::SnapshotTaken { .. }
+            | Input::SnapshotTaken(_)
             | Input::Projected { .. }
             | Input::TakeSnapshot
             | Input::Read(_)

@@ -27,13 +27,13 @@ impl<R: Rules> Pbft<R> {
             && !self.is_over()
             && let Some(value) = self.slots.get(self.executed.next()).and_then(|slot| slot.decided()).cloned()
         {
-            let sequence = self.executed.next();
+            let (sequence, before) = (self.executed.next(), self.kernel.log.last_index());
             let count = self.kernel.append(value.batch(), value.origin(), self.kernel.log_time);
             let last = self.kernel.log.last_index();
             self.executed = sequence;
             self.look_for_end(sequence, &value, out);
             let execution = Execution { sequence, last, hash: value.hash() };
-            self.snapshots.executed(&mut self.kernel, execution, !value.batch().is_empty());
+            self.snapshots.executed(&mut self.kernel, execution, (!value.batch().is_empty()).then_some(before));
             self.remember_executed(sequence, last, &value);
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }

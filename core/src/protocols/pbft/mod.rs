@@ -180,7 +180,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, (index, digest, data), out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),

@@ -26,14 +26,16 @@ impl<R: Rules> Pbft<R> {
         } else if let Some(stable) = stable.as_ref().filter(|stable| stable.checkpoint.sequence <= *executed) {
             // Its state is made again once the log is applied up to there.
             let (last, hash) = (stable.checkpoint.index, stable.checkpoint.snapshot);
-            self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash }, false);
+            self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash }, None);
         }
+        let mut before = stable.as_ref().map(|stable| stable.checkpoint.index).unwrap_or_default();
         for (sequence, hard) in slots.iter().filter(|(sequence, _)| *sequence > low) {
             if let (Some(last), Some(decided)) = (hard.last, &hard.decided)
                 && sequence <= executed
             {
-                let hash = decided.subject.hash;
-                self.snapshots.executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, true);
+                let execution = Execution { sequence: *sequence, last, hash: decided.subject.hash };
+                self.snapshots.executed(&mut self.kernel, execution, Some(before));
+                before = last;
             }
             if let Some(slot) = self.slots.at(*sequence) {
                 slot.hard = hard.clone();

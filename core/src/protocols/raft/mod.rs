@@ -201,8 +201,8 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::Written(ticket) => self.on_written(now, *ticket, out),
             Input::Applied { through, results } => self.on_applied(*through, std::mem::take(results), out),
             Input::Reconfigure(change) => self.on_reconfigure(now, change, out),
-            Input::SnapshotTaken { index, digest, data } => {
-                self.on_snapshot_taken(now, *index, *digest, std::mem::take(data), out);
+            Input::SnapshotTaken(taken) => {
+                self.on_snapshot_taken(now, taken.index, taken.digest, std::mem::take(&mut taken.data), out);
             }
             Input::Projected { index, digest, data } => {
                 self.on_projected(*index, *digest, std::mem::take(data), out);

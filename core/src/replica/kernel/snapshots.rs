@@ -7,15 +7,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::{Execution, Kernel};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocol::Effects;
 use crate::replica::{Checkpoint, Checkpoints, Transfer};
-use crate::snapshot::{Snapshot, SnapshotMeta};
-use crate::types::{Digest, LogIndex, Sequence, Ticket, Wall};
+use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
+use crate::types::{LogIndex, Sequence, Ticket, Wall};
 
 /// How many stable snapshots a replica serves. A peer may still fetch one when the next becomes stable.
 const SERVED: usize = 2;
@@ -90,12 +88,15 @@ impl Snapshots {
         self.taking.is_none() && self.arrived.is_none() && self.installing.is_none()
     }
 
-    /// Queues a batch of the log for application.
-    pub(crate) fn executed<H>(&mut self, kernel: &mut Kernel<H>, execution: Execution, needs_replies: bool) {
+    /// Queues a batch of the log for application. Its entries after `replies_after` get replies.
+    pub(crate) fn executed<H>(
+        &mut self,
+        kernel: &mut Kernel<H>,
+        execution: Execution,
+        replies_after: Option<LogIndex>,
+    ) {
         self.unapplied.push_back(execution);
-        if needs_replies {
-            kernel.unanswered.push_back((LogIndex::ZERO, execution));
-        }
+        kernel.unanswered.extend(replies_after.map(|after| (after, execution)));
     }
 
     /// Applies durable entries up to the next checkpoint, and asks for a snapshot there. `low` is the stable checkpoint.
@@ -143,7 +144,7 @@ impl Snapshots {
         kernel: &Kernel<H>,
         low: Sequence,
         end: Option<(Sequence, &Membership)>,
-        (index, digest, data): (LogIndex, Digest, Bytes),
+        Taken { index, digest, data, hash: known }: Taken,
     ) -> Option<Checkpointed> {
         let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
         if sequence < low || self.get(sequence).is_some() {
@@ -154,7 +155,9 @@ impl Snapshots {
         let membership = end.filter(|(end, _)| *end == sequence).map_or(&kernel.members, |(_, next)| next).clone();
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
-        Some(Checkpointed { checkpoint: Checkpoint::of(sequence, &snapshot), chain: hash, snapshot })
+        let checkpoint =
+            Checkpoint::with_hash(sequence, &snapshot, known.unwrap_or_else(|| Hash256::of(&snapshot.data)));
+        Some(Checkpointed { checkpoint, chain: hash, snapshot })
     }
 
     /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among them.

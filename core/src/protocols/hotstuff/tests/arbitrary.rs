@@ -174,7 +174,7 @@ fn inputs_that_belong_to_nothing_change_nothing() {
     let data = bytes::Bytes::from_static(b"state");
     let inputs = [
         Input::Written(ticket),
-        Input::SnapshotTaken { index: LogIndex(7), digest: Digest(1), data },
+        Input::snapshot_taken(LogIndex(7), Digest(1), data),
         Input::Applied { through: LogIndex(0), results: Vec::new() },
         Input::DeadlineReached,
         Input::Forged { from: NodeId(3) },

@@ -113,7 +113,7 @@ impl World {
                 assert_eq!(member.applied, index, "a snapshot is of what is applied");
                 let data = Bytes::from(member.state.encode());
                 let digest = Digest(member.state.sum);
-                self.taken.push_back((node, Input::SnapshotTaken { index, digest, data }));
+                self.taken.push_back((node, Input::snapshot_taken(index, digest, data)));
             }
             Effect::Restore { index } => {
                 let snapshot = member.image.snapshot.clone().expect("what is restored is durable");

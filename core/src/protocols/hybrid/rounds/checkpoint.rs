@@ -7,8 +7,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::event::{Event, Ignored};
 use super::message::{Message, Sealed, Stable};
 use super::{Effects, Rounds};
@@ -17,7 +15,8 @@ use crate::replica::kernel::Checkpointed;
 use crate::replica::transfer::Arrival;
 use crate::replica::{Checkpoint, Chunk, FetchChunk};
 use crate::rules::Rules;
-use crate::types::{Digest, LogIndex, NodeId, Now, Sequence};
+use crate::snapshot::Taken;
+use crate::types::{NodeId, Now, Sequence};
 
 impl<R: Rules> Rounds<R> {
     /// Its stable checkpoint, with the proof.
@@ -26,7 +25,7 @@ impl<R: Rules> Rounds<R> {
         self.stable.as_ref()
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: (LogIndex, Digest, Bytes), out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: Taken, out: &mut Effects) {
         let (low, end) = (self.low(), self.ended.as_ref().map(|(end, next)| (*end, next)));
         let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let (sealed, Checkpoint { sequence, index, .. }) = (seal(&made), made.checkpoint);

@@ -23,7 +23,7 @@ impl<R: Rules> Rounds<R> {
                 self.committed = link.sequence();
                 continue;
             }
-            let sequence = link.sequence();
+            let (sequence, before) = (link.sequence(), self.kernel.log.last_index());
             let count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
             if !out.check(count == link.entries(), "what is executed continues the log") {
                 return;
@@ -31,7 +31,7 @@ impl<R: Rules> Rounds<R> {
             self.committed = sequence;
             self.execute_change(&link, out);
             let last = self.kernel.log.last_index();
-            self.snapshots.executed(&mut self.kernel, Execution { sequence, last, hash: link.hash() }, true);
+            self.snapshots.executed(&mut self.kernel, Execution { sequence, last, hash: link.hash() }, Some(before));
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }
         self.chain.settle(self.committed);

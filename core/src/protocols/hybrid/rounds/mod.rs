@@ -164,7 +164,7 @@ impl<R: Rules> Rounds<R> {
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.on_applied(through, results, out),
-            Input::SnapshotTaken { index, digest, data } => self.on_snapshot_taken(now, (index, digest, data), out),
+            Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),

@@ -96,9 +96,7 @@ impl<R: Rules> Rounds<R> {
                     self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) })
                 }
                 // Its state is made again once the log is applied up to there.
-                None => {
-                    self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, false)
-                }
+                None => self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, None),
             }
         }
         if low > self.committed {
@@ -108,12 +106,10 @@ impl<R: Rules> Rounds<R> {
         let end = self.ended.as_ref().filter(|_| self.is_over()).map(|(end, _)| *end);
         let committed = end.unwrap_or(self.committed);
         for link in self.chain.following(low).take_while(|link| link.sequence() <= committed) {
-            last = LogIndex(last.0 + link.entries());
-            self.snapshots.executed(
-                &mut self.kernel,
-                Execution { sequence: link.sequence(), last, hash: link.hash() },
-                true,
-            );
+            let before = last;
+            last = LogIndex(before.0 + link.entries());
+            let execution = Execution { sequence: link.sequence(), last, hash: link.hash() };
+            self.snapshots.executed(&mut self.kernel, execution, Some(before));
         }
     }
 }

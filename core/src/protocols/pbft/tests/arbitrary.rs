@@ -152,7 +152,7 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
             let result = Applied { index, client, number: number_of, result: bytes::Bytes::new() };
             Input::Applied { through, results: vec![result] }
         }
-        2 => Input::SnapshotTaken { index: through, digest: Digest(1), data: vec![1; 4].into() },
+        2 => Input::snapshot_taken(through, Digest(1), vec![1; 4].into()),
         3 => Input::Requests(vec![bundle(1, &[1 + rng.below(4)], 3)]),
         4 => Input::ExpiryAt(Some(Wall(number(rng)))),
         _ => return None,

@@ -170,7 +170,7 @@ fn an_immediate_executor_needs_no_reports() {
         assert_eq!(snapshot, number % 4 == 0);
         if snapshot {
             let (digest, data) = (crate::types::Digest(number), bytes::Bytes::from_static(b"state"));
-            replica.step(now, Input::SnapshotTaken { index: through, digest, data }, &mut out);
+            replica.step(now, Input::snapshot_taken(through, digest, data), &mut out);
         }
         let entry = replica.log().get(through).cloned();
         let (client, number) = (crate::types::ClientId(1), crate::types::RequestNumber(number));

@@ -88,3 +88,8 @@ fn a_replica_without_its_store_is_silent() {
     assert_eq!(cluster.node(2).replica.next_deadline(), None);
     assert_eq!(cluster.sent, sent);
 }
+
+#[test]
+fn entries_before_a_stable_checkpoint_are_not_answered_with_a_later_batch() {
+    Cluster::new(4, 1).restart_behind_a_stable_checkpoint();
+}

@@ -174,7 +174,7 @@ impl Cluster {
             }
             match member.execute(effect) {
                 Some(Task::Emit(output)) => outputs.push(output),
-                Some(Task::Report(report @ Input::SnapshotTaken { .. })) if self.snapshots_wait => {
+                Some(Task::Report(report @ Input::SnapshotTaken(_))) if self.snapshots_wait => {
                     self.unfinished = Some((node, report));
                 }
                 Some(Task::Report(report)) => reports.push(report),

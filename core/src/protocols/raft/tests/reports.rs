@@ -57,7 +57,7 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
                 }
                 Effect::Snapshot { .. } => {
                     let (digest, data) = (Digest(0), Bytes::new());
-                    inputs.push_back(Input::SnapshotTaken { index: applied, digest, data });
+                    inputs.push_back(Input::snapshot_taken(applied, digest, data));
                 }
                 Effect::Broken(fact) => panic!("{asked:?}: {fact}"),
                 Effect::Send { .. }

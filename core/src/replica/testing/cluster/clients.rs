@@ -105,6 +105,9 @@ impl<S: Subject> Cluster<S> {
         if self.verifier.verify(&[reply.claim(CLUSTER)]).is_err() {
             return;
         }
+        if *self.batches.entry(reply.index).or_insert(reply.batch) != reply.batch {
+            self.contradictions.push(format!("{} names another batch for entry {}", reply.by, reply.index));
+        }
         let now = self.now;
         let needed = one_honest(self.settings.voters.len() as u32);
         for asked in self.asked.values_mut().filter(|asked| asked.bundle.client() == client) {

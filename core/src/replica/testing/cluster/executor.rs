@@ -45,7 +45,7 @@ impl<S: Subject> Cluster<S> {
             Effect::Apply { from, through } => self.apply(node, from, through),
             Effect::Snapshot { index } => {
                 let (digest, data) = (member.machine.snapshot_digest(), member.machine.snapshot());
-                self.report(node, Input::SnapshotTaken { index, digest, data });
+                self.report(node, Input::snapshot_taken(index, digest, data));
             }
             Effect::Restore { index } => {
                 let snapshot = member.image.snapshot.clone().expect("a durable snapshot");

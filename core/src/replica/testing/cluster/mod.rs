@@ -98,6 +98,8 @@ pub(crate) struct Cluster<S: Subject> {
     pub(crate) applied: BTreeMap<LogIndex, (Term, Hash256)>,
     /// Whose requests these are.
     pub(crate) ordered: BTreeMap<LogIndex, (u64, u64)>,
+    /// The batch that replies name for each entry.
+    batches: BTreeMap<LogIndex, Hash256>,
     /// What each replica has said.
     pub(crate) said: BTreeMap<(NodeId, Vec<u64>), Hash256>,
     pub(crate) sent: u64,
@@ -169,6 +171,7 @@ impl<S: Subject> Cluster<S> {
             asked: BTreeMap::new(),
             applied: BTreeMap::new(),
             ordered: BTreeMap::new(),
+            batches: BTreeMap::new(),
             said: BTreeMap::new(),
             sent: 0,
             slow: BTreeSet::new(),
@@ -291,6 +294,21 @@ impl<S: Subject> Cluster<S> {
         assert!(self.contradictions.is_empty(), "{:?}", self.contradictions);
         let broken: Vec<_> = self.nodes.iter().filter_map(|(node, member)| Some((node, member.broken?))).collect();
         assert!(broken.is_empty(), "{broken:?}");
+    }
+
+    /// Replica 3 hears of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
+    pub(crate) fn restart_behind_a_stable_checkpoint(&mut self) {
+        self.nodes.get_mut(&n(3)).expect("a member").reported_at = 60_000_000;
+        for number in 1..=6 {
+            self.ask(1, &[number]);
+            assert!(self.run_until(2_000, Self::all_done));
+            self.run(20);
+        }
+        assert!(self.node(3).image.snapshot.is_none());
+        self.restart(3);
+        self.run(1_500);
+        self.assert_agreement();
+        assert_eq!(self.states().len(), 1);
     }
 
     /// Whether honest replicas agree so far.

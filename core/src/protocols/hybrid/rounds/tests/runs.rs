@@ -131,3 +131,8 @@ fn a_replica_without_its_store_is_silent() {
     assert!(cluster.run_until(500, Cluster::all_done), "three of four are enough");
     assert_eq!(cluster.node(2).replica.committed().0, 0);
 }
+
+#[test]
+fn entries_before_a_stable_checkpoint_are_not_answered_with_a_later_batch() {
+    Cluster::new(4, 1).restart_behind_a_stable_checkpoint();
+}
