@@ -4,6 +4,7 @@
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
 import { isTrap } from "./run.js";
+import { nextTask } from "./slices.js";
 import { View } from "./view.js";
 import { WORDS } from "./words.js";
 
@@ -56,13 +57,23 @@ export class Player {
     return this.#run.figure;
   }
 
-  /** Simulates up to the first picture and shows it. */
+  /**
+   * Simulates up to the first picture and shows it. The browser compiles each function of the engine at its first call,
+   * so each stage gets a task of its own.
+   */
   async mount(frame) {
+    const pause = () => nextTask(this.#signal);
     this.#run.reset();
+    await pause();
     this.#info = this.#figure.info();
     this.#opening = !this.#autoplays() && this.#host.start === null;
     await this.#moveTo(this.#opening ? this.#info.poster : this.#info.start);
+    await pause();
+    // The first picture compiles the code that draws. Nothing shows it, so this task has no layout.
+    this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });
+    await pause();
     this.#view ??= new View(this.#host, frame, this);
+    await pause();
   }
 
   /** Tells the page that the figure is ready, and plays it if the author asked for that. */

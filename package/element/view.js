@@ -62,6 +62,7 @@ export class View {
     viewSheet ??= sheetOf(stylesheet() + VIEW_CSS);
     host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, viewSheet])];
     this.#root.innerHTML = MARKUP;
+    this.#root.style.visibility = "hidden";
     for (const part of this.#root.querySelectorAll("[id]")) this.#parts[part.id] = part;
     frame.append(this.#root);
     this.#listen();
@@ -79,9 +80,12 @@ export class View {
   }
 
   show(scene) {
+    if (!this.#scene) this.#root.style.visibility = "";
     this.#scene = scene;
     const { title, picture, toggle, slider, clock, track } = this.#parts;
     const { state, time } = this.#player;
+    // A new caption forces a layout. It comes first, so that this layout does not include a new picture.
+    this.#showCaption();
     this.#update("title", this.#host.label ?? scene.info.name, (text) => (title.textContent = text));
     this.#update("picture", scene.svg, (svg) => (picture.innerHTML = svg));
     this.#update("nodes", JSON.stringify(scene.nodes), () => this.#showNodes());
@@ -94,7 +98,6 @@ export class View {
     slider.value = this.#share(time) * SLIDER_STEPS;
     track.style.setProperty("--done", `${this.#share(time) * 100}%`);
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
-    this.#showCaption();
   }
 
   /** Calls `apply` if the value differs from the last one of this name. */
