@@ -275,11 +275,6 @@ fn quorums_fill_up_and_blocks_follow_each_other() {
 }
 
 #[test]
-fn the_board_shows_the_same_in_the_light_and_without_motion() {
-    browse(Look::WIDE.light().still(), tell);
-}
-
-#[test]
-fn the_board_fits_a_phone() {
-    browse(Look::PHONE, tell);
+fn the_board_fits_a_phone_in_the_light_and_without_motion() {
+    browse(Look::PHONE.light().still(), tell);
 }

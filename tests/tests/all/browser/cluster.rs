@@ -116,11 +116,6 @@ fn a_joint_configuration_is_drawn_with_both_halves() {
 }
 
 #[test]
-fn a_joint_configuration_is_drawn_in_the_light() {
-    browse(Look::WIDE.light().still(), tell_of_members);
-}
-
-#[test]
 fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
     browse(Look::WIDE, async |page, server| {
         page.open(&server.page).await;
@@ -309,11 +304,6 @@ async fn tell_on_a_phone(page: &Page, server: &Server) {
     open_at(page, server, "snapshot", 3.995).await;
     step_until(page, "return document.querySelector('[data-testid=arriving]') !== null").await;
     picture("snapshot").await;
-}
-
-#[test]
-fn members_and_snapshots_are_seen_on_a_phone() {
-    browse(Look::PHONE, tell_on_a_phone);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! How long does the page's script take for a frame?
 //!
-//! Measured and printed, never asserted: a time is a fact about a machine.
+//! Measured and printed, never asserted: a time is a fact about a machine. Run it with
+//! `cargo test -p quorumscope-tests --test all browser::frames -- --ignored`.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use super::{Look, browse_alone};
 const FRAMES: usize = 600;
 
 #[test]
+#[ignore = "a measurement"]
 fn script_times_of_frames_are_measured_at_normal_speed() {
     browse_alone(Look::WIDE, async |page, server| {
         page.open(&server.page).await;

@@ -96,13 +96,8 @@ fn lanes_show_messages_steps_crashes_and_losses_of_every_protocol() {
 }
 
 #[test]
-fn lanes_show_the_same_in_the_light_and_without_motion() {
-    browse(Look::WIDE.light().still(), tell);
-}
-
-#[test]
-fn lanes_fit_a_phone() {
-    browse(Look::PHONE, tell);
+fn lanes_fit_a_phone_in_the_light_and_without_motion() {
+    browse(Look::PHONE.light().still(), tell);
 }
 
 #[test]

@@ -145,8 +145,3 @@ async fn look_around(page: &Page, server: &Server) {
 fn lessons_and_the_list_of_scenarios_have_room_everywhere() {
     browse(Look::WIDE, look_around);
 }
-
-#[test]
-fn lessons_and_the_list_of_scenarios_have_room_in_the_light() {
-    browse(Look::WIDE.light(), look_around);
-}

@@ -85,16 +85,6 @@ fn the_lessons_on_edges_zones_leaders_and_early_answers_show_what_they_say() {
 }
 
 #[test]
-fn the_lessons_show_the_same_in_the_light_and_without_motion() {
-    browse(Look::WIDE.light().still(), tell);
-}
-
-#[test]
-fn the_lessons_show_the_same_on_a_phone() {
-    browse(Look::PHONE, tell);
-}
-
-#[test]
 fn the_lessons_show_the_same_on_a_phone_in_the_light() {
     browse(Look::PHONE.light().still(), tell);
 }

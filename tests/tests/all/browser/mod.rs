@@ -7,6 +7,8 @@
 //! warning on the console fails the test that caused it. Screenshots are left in
 //! `target/screenshots`.
 //!
+//! A test runs at most once for each size of screen. The phone gets the other theme.
+//!
 //! Left out: other browsers than Chromium. Read next: `story`, a first visit.
 
 mod access;
@@ -88,19 +90,24 @@ impl Look {
 
 /// Runs a test in a browser of its own, beside at most one other.
 fn browse(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, 1, test);
+    run(look, 1, Server::start, test);
+}
+
+/// The same, with three native nodes behind the page.
+fn browse_live(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
+    run(look, 1, Server::cluster, test);
 }
 
 /// Runs a test in a browser with the machine to itself.
 fn browse_alone(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, BROWSERS, test);
+    run(look, BROWSERS, Server::start, test);
 }
 
-fn run(look: Look, turns: u32, test: impl AsyncFnOnce(&Page, &Server)) {
+fn run(look: Look, turns: u32, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     runtime.block_on(async {
         let _turns = TURNS.acquire_many(turns).await.expect("the semaphore is never closed");
-        let server = Server::start();
+        let server = serve();
         let page = Page::start(look).await;
         let outcome = guarded(async {
             page.prepare().await;

@@ -91,7 +91,7 @@ impl Driver {
     }
 }
 
-/// `quorumscope serve` with three native nodes.
+/// `quorumscope serve`.
 pub struct Server {
     /// Where the page is.
     pub page: String,
@@ -101,11 +101,20 @@ pub struct Server {
 }
 
 impl Server {
-    /// Serves the built page.
+    /// Serves the built page with one native node, which sends no heartbeats.
     pub fn start() -> Self {
+        Self::with_nodes("1")
+    }
+
+    /// Serves the built page with three native nodes.
+    pub fn cluster() -> Self {
+        Self::with_nodes("3")
+    }
+
+    fn with_nodes(nodes: &str) -> Self {
         let page = built_page();
         let (process, output) = Owned::start(
-            Command::new(binary()).args(["serve", "--listen", "127.0.0.1:0", "--nodes", "3", "--page"]).arg(page),
+            Command::new(binary()).args(["serve", "--listen", "127.0.0.1:0", "--nodes", nodes, "--page"]).arg(page),
         );
         let lines = Lines::of(output);
         Self { page: lines.after("page  "), live: lines.after("live cluster  "), _process: process }

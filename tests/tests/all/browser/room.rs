@@ -57,11 +57,6 @@ fn the_whole_cluster_is_seen_in_every_window_and_at_every_zoom() {
 }
 
 #[test]
-fn the_whole_cluster_is_seen_in_the_light() {
-    browse(Look::WIDE.light(), look_around);
-}
-
-#[test]
 fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
     browse(Look::PHONE, async |page, server| {
         for (scenario, seconds) in

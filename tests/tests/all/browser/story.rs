@@ -109,16 +109,6 @@ fn a_leader_is_elected_crashed_and_replaced_and_the_past_can_be_seen_again() {
 }
 
 #[test]
-fn the_same_story_is_told_in_the_light() {
-    browse(Look::WIDE.light(), tell);
-}
-
-#[test]
-fn the_same_story_is_told_on_a_phone() {
-    browse(Look::PHONE, tell);
-}
-
-#[test]
 fn the_same_story_is_told_on_a_phone_in_the_light() {
     browse(Look::PHONE.light(), tell);
 }

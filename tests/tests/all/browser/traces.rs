@@ -5,7 +5,7 @@ use serde_json::json;
 use super::cluster::open_at;
 use super::page::{GLANCE, Notice, PATIENCE, Page};
 use super::process::target;
-use super::{Look, browse};
+use super::{Look, browse, browse_live};
 
 /// Hands a text over as if a file were dropped on the page.
 async fn drop_file(page: &Page, name: &str, content: &str) {
@@ -82,7 +82,7 @@ fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
 
 #[test]
 fn a_live_run_is_saved_as_no_link_can_hold_it() {
-    browse(Look::WIDE, async |page, server| {
+    browse_live(Look::WIDE, async |page, server| {
         page.open(&server.live).await;
         page.until("a leader", |seen| seen.leader().is_some()).await;
         page.press('s').await;

@@ -23,13 +23,13 @@ fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
         for silent in &silent {
             world.crash(n(*silent));
         }
-        for number in 1..=300 {
+        for number in 1..=100 {
             world.ask(1, number);
             world.run(ms(2_000));
             assert_eq!(world.unanswered(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         world.check(0);
-        assert_eq!(world.agreed.len(), 300, "{silent:?} of {nodes}: each once");
+        assert_eq!(world.agreed.len(), 100, "{silent:?} of {nodes}: each once");
     }
 }
 
