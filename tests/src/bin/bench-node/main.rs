@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
+use quorumscope_tests::cluster::{Cluster, Plan};
 use quorumscope_tests::process::Site;
 
 use load::{Limit, Load, Operation, VALUE_BYTES};
@@ -24,12 +25,15 @@ use system::{Running, System};
 const BULK_CLIENTS: usize = 256;
 /// The memory measurement looks at the processes after this many writes.
 const MEMORY_STEP: u64 = 100_000;
+/// The entries of the log from which a node restarts, and the bytes of each: 1 GiB.
+const RESTART_LOG: (usize, usize) = (16_384, 65_536);
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Measure {
     Writes,
     Reads,
     Memory,
+    Restart,
 }
 
 /// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
@@ -42,7 +46,7 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_value = "raft,etcd-3.4,etcd-3.5,etcd-3.4-grpc,etcd-3.5-grpc,pbft")]
     systems: Vec<System>,
     /// What to measure
-    #[arg(long, value_delimiter = ',', default_value = "writes,reads,memory")]
+    #[arg(long, value_delimiter = ',', default_value = "writes,reads,memory,restart")]
     measure: Vec<Measure>,
     /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = clap::value_parser!(u16).range(1..=5000))]
@@ -76,7 +80,7 @@ fn main() -> std::process::ExitCode {
     }
     system::raise_file_limit();
     report::heading(&options);
-    if options.measure.iter().any(|measure| *measure != Measure::Memory) {
+    if options.measure.iter().any(|measure| matches!(measure, Measure::Writes | Measure::Reads)) {
         let (mut samples, mut bare) = (Samples::new(), Vec::new());
         for round in 1..=options.rounds {
             bare.push(bare_syncs(&options.folder, Duration::from_secs(options.seconds)));
@@ -93,7 +97,27 @@ fn main() -> std::process::ExitCode {
         let rows: Vec<_> = systems.into_iter().map(|system| memory(system, &options)).collect();
         report::memory(&rows, options.memory_writes);
     }
+    if options.measure.contains(&Measure::Restart) {
+        report::restart(&restarts(&options), RESTART_LOG.0, RESTART_LOG.1);
+    }
     std::process::ExitCode::SUCCESS
+}
+
+/// Fills the log of a single Raft node that makes no snapshots. Returns the seconds from each start until it is ready.
+fn restarts(options: &Options) -> Vec<f64> {
+    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let plan = Plan { parent, nodes: 1, ..Plan::new(&options.binary, "raft") };
+    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
+    let value = "v".repeat(RESTART_LOG.1);
+    let last = (0..RESTART_LOG.0).fold(0, |_, number| cluster.set(&format!("key{}", number % 1_000), &value));
+    let restart = |_| {
+        cluster.kill(&[1]);
+        let start = Instant::now();
+        cluster.start(1);
+        cluster.await_applied(1, last);
+        start.elapsed().as_secs_f64()
+    };
+    (0..options.rounds).map(restart).collect()
 }
 
 /// Appends one value and syncs, again and again. Returns the syncs a second.

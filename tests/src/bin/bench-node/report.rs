@@ -175,3 +175,8 @@ pub fn memory(rows: &[Memory], writes: u64) {
         );
     }
 }
+
+pub fn restart(seconds: &[f64], entries: usize, bytes: usize) {
+    table(&format!("Restart after SIGKILL, with {entries} entries of {bytes} bytes in the log."), "start | seconds");
+    (1..).zip(seconds).for_each(|(start, seconds)| println!("| {start} | {seconds:.2} |"));
+}
