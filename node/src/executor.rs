@@ -265,10 +265,10 @@ impl<P: Recordable> Executor<P> {
         self.answered.take()
     }
 
-    /// Records an external remark about the node.
-    pub(crate) fn tell(&mut self, text: &str) {
+    /// Records an event that is no input of the protocol.
+    pub(crate) fn tell(&mut self, body: Body) {
         self.read_clock();
-        self.record(None, Body::ConditionChanged { text: text.into() });
+        self.record(None, body);
     }
 
     /// An answer stays in the process.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError, HardState, Raft};
+use quorumscope_core::record::Body;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::NodeId;
 use tokio::sync::{mpsc, watch};
@@ -155,8 +156,8 @@ impl Node {
             Executor::<P>::start(&config, node, image, seed, clock, keys, relay.is_some() && peers.is_none());
         if let Some(why) = other_members(image, &voters) {
             tracing::warn!("{why}");
-            executor.tell(&why);
             hooks.on_settings_differ(&why);
+            executor.tell(Body::ConditionChanged { text: why });
         }
         let disk = store.disk();
         let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;

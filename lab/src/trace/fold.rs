@@ -90,11 +90,9 @@ impl View {
             Body::Decided { index, term } => {
                 self.decided.insert(*index, *term);
             }
-            Body::Violated { property, detail } => {
-                if self.violations.len() < MAX_VIOLATIONS {
-                    let (property, detail) = (property.clone(), detail.clone());
-                    self.violations.push(Violation { at, node: record.node, property, detail });
-                }
+            Body::Violated { property, detail } if self.violations.len() < MAX_VIOLATIONS => {
+                let (property, detail) = (property.clone(), detail.clone());
+                self.violations.push(Violation { at, node: record.node, property, detail });
             }
             Body::Gap { missing } => {
                 self.gaps = self.gaps.saturating_add(missing.unwrap_or(1).max(1));
@@ -127,12 +125,8 @@ impl View {
                     self.voters = voters.iter().take(MAX_NAMED).copied().collect();
                 }
             }
-            Body::DeadlineReached
-            | Body::Proposed { .. }
-            | Body::Noted(_)
-            | Body::ConditionChanged { .. }
-            | Body::SnapshotTaken { .. }
-            | Body::SnapshotAsked => {}
+            // Other records explain a run and leave its view as it is.
+            _ => {}
         }
     }
 
