@@ -292,6 +292,11 @@ pub enum Body {
         /// The victims.
         against: Vec<Endpoint>,
     },
+    /// A native node began a backup for an operator.
+    BackupBegan {
+        /// The last entry applied to the state that it holds.
+        index: LogIndex,
+    },
 }
 
 impl Body {
@@ -319,6 +324,7 @@ impl Body {
             | Self::Gap { .. }
             | Self::SnapshotTaken { .. }
             | Self::SnapshotAsked
+            | Self::BackupBegan { .. }
             | Self::Ended => true,
             Self::AppliedThrough { .. }
             | Self::Heard { .. }

@@ -198,6 +198,7 @@ fn bodies() -> Vec<Body> {
         Body::Ended,
         Body::SnapshotTaken { index: LogIndex(7), bytes: BIG },
         Body::SnapshotAsked,
+        Body::BackupBegan { index: LogIndex(7) },
         Body::Lies { tricks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
     ];
     for message in messages() {

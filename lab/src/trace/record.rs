@@ -215,6 +215,9 @@ pub(super) fn describe(
             .says("{node}'s snapshot through index {index} is made: {bytes} bytes.")
             .because(Basis(SNAPSHOT, sections.snapshots)),
         Body::SnapshotAsked => out.says("{node} was asked for a snapshot."),
+        Body::BackupBegan { index } => with!(out, index)
+            .says("{node} began a backup of its state through index {index}.")
+            .headline("{node} makes a backup through index {index}"),
         Body::EarlyJudged { client, number, index, term, fate } => {
             with!(out, client, number = number.0, index, term = term.within_instance()).because(EARLY);
             match fate {

@@ -12,6 +12,7 @@ use quorumscope_core::entry::{EntryKind, Proposal};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::{Outcome, ReadHow};
+use quorumscope_core::record::Body;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 use tokio::sync::oneshot;
@@ -212,6 +213,7 @@ impl<P: Native> EventLoop<P> {
         let Some(meta) = self.executor.state_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
             return;
         };
+        self.executor.tell(Body::BackupBegan { index: meta.index });
         let (state, busy) = (self.executor.state(), Arc::clone(&self.work.backup));
         tokio::task::spawn_blocking(move || {
             let made = state.make();

@@ -75,6 +75,16 @@ async fn the_page_watches_daemons_and_cannot_command_them() {
         |node: &quorumscope_lab::view::NodeView| node.status.applied >= done.index && node.durable >= done.index;
     watcher.until("all hold the write", |view| view.nodes.values().all(holds)).await;
     watcher.until_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
+    within("a backup", async {
+        for daemon in daemons.iter().cycle() {
+            if daemon.node().backup().await.is_ok() {
+                return;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    watcher.until_record("the backup", |record| matches!(record.body, Body::BackupBegan { .. })).await;
     assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, Code::NoHost);
     daemons.remove(0).stop().await;
     watcher.until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Crashed).await;
