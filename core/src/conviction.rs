@@ -11,18 +11,18 @@ use crate::types::NodeId;
 /// A verdict that every honest node reaches from the same evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Conviction {
-    /// Who has lied.
+    /// The node that lied.
     pub culprit: NodeId,
-    /// How.
+    /// The offence.
     pub offence: Offence,
-    /// What proves it: the hash of the evidence.
+    /// The hash of the evidence.
     pub evidence: Hash256,
-    /// In which instance of the protocol it was said.
+    /// The protocol instance in which the offence occurred.
     pub instance: u64,
 }
 
 impl Conviction {
-    /// The evidence's hash as one word, as the cluster's own records name evidence.
+    /// The evidence's hash in hex. The cluster's records use it to name the evidence.
     #[must_use]
     pub fn name(&self) -> String {
         use core::fmt::Write as _;
@@ -37,31 +37,31 @@ impl Conviction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Offence {
-    /// PBFT §4.2: spoke of two values for one sequence number in one view. What an honest replica has accepted there is
-    /// durable before it says so, and it accepts nothing else.
+    /// PBFT §4.2: signed two values for one sequence number in one view. An honest replica stores the value that it
+    /// accepts before it signs, and accepts no other.
     TwoValues,
-    /// PBFT §4.4: left a view and kept back what it had prepared there. The proof is durable before the commit
-    /// leaves, goes only where a checkpoint or a later proof takes its place, and is in every later view change.
+    /// PBFT §4.4: omitted a prepared value from a view change. An honest replica stores the proof before it sends the
+    /// commit. It includes the proof in every later view change, until a checkpoint or a later proof replaces it.
     HidPrepared,
-    /// PBFT §4.4: began a view with something that does not follow from the view changes that it names itself.
+    /// PBFT §4.4: sent a new view that does not follow from the view changes that it cites.
     UnfoundedNewView,
-    /// PBFT §4.4: began one view in two ways. How it began is durable before anybody hears of it.
+    /// PBFT §4.4: sent two different new views for one view. An honest primary stores the new view before it sends it.
     TwoNewViews,
-    /// `HotStuff` §5: proposed or voted for two blocks in one view. Both promises are durable before they leave, and a
-    /// leader votes for its own block.
+    /// `HotStuff` §5: proposed or voted for two blocks in one view. An honest replica stores each proposal and vote
+    /// before it sends it, and an honest leader votes for its own block.
     TwoBlocks,
-    /// `DiemBFT` v4: gave a view up and kept back a certificate that it had seen when it voted. The highest certificate
-    /// is durable before the vote leaves and never falls below that, and no vote follows a timeout of its view.
+    /// `DiemBFT` v4: sent a timeout that hides a certificate that it had seen when it voted. An honest replica stores
+    /// its highest certificate before it votes, and never lowers it. It never votes in a view after its timeout.
     HidCertificate,
     /// In the hybrid's two rounds, it acknowledged two histories at one sequence number in one term. An honest replica
     /// stores its acknowledgement and the links before it sends it.
     TwoHistories,
-    /// The hybrid: named a prepare certificate, and then voted in a later term or stopped without it or a higher one.
-    /// The certificate is durable before it is named, its rank never falls, and no word in a term follows a vote in a
-    /// later one or a stop.
+    /// The hybrid: named a prepare certificate, then voted in a later term or stopped without it or a higher one. An
+    /// honest replica stores the certificate before it names it, and never lowers its rank. It acknowledges nothing in
+    /// a term after it has voted in a later one or stopped.
     HidHistory,
-    /// The hybrid: stopped one instance with two statements. The statement is durable before it is said, and is said
-    /// in these words for ever.
+    /// The hybrid: signed two different stop statements for one instance. An honest replica stores its statement before
+    /// it sends it, and never changes it.
     TwoStops,
 }
 
@@ -79,7 +79,7 @@ impl Offence {
         Self::TwoStops,
     ];
 
-    /// One word, as the cluster's own records write reasons.
+    /// The offence's name in the cluster's records.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -45,7 +45,7 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
     Some(Entry { kind: EntryKind::Elided, payload, ..entry.clone() })
 }
 
-/// Sets a proposal's tags, where anybody needs them: the ranges that its command touches.
+/// Sets a proposal's tags to the ranges that its command touches.
 pub fn tagged<S: StateMachine>(proposal: &mut Proposal) {
     proposal.tags = session::ranges::<S>(&proposal.payload);
 }

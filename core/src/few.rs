@@ -18,8 +18,8 @@ pub fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     list
 }
 
-/// Whom to ask next where `source` does not answer: the one behind it, `own` left out, and `source` again where there is
-/// nobody else.
+/// The peer to ask when `source` does not answer: the next in the list, skipping `own`. Returns `source` if there is no
+/// other peer.
 #[must_use]
 pub fn after<T: PartialEq + Copy>(list: &[T], source: T, own: T) -> T {
     let after = list.iter().position(|item| *item == source).map_or(0, |place| place + 1);

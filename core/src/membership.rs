@@ -86,7 +86,7 @@ impl Membership {
         postcard::to_allocvec(self).map(Bytes::from).unwrap_or_default()
     }
 
-    /// The content of a configuration entry; `None` where it is none: lists unsorted, nobody to vote, too many.
+    /// Decodes a configuration entry. Returns `None` if it is invalid: unsorted lists, no voters, or too many members.
     #[must_use]
     pub fn decode(payload: &[u8]) -> Option<Self> {
         let (members, rest) = postcard::take_from_bytes::<Self>(payload).ok()?;

@@ -63,7 +63,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// 3. Entries are applied in the order of the log, and each [`Effect::Apply`] is reported by [`Input::Applied`] in the
 ///    same order. One report may stand for several.
 /// 4. Its `results` are those of the applied commands in the order of the log. A client whose result is missing gets no
-///    answer. They may be empty where no command was applied, and at a node that does not lead, which answers nobody.
+///    answer. They may be empty where no command was applied, and at a non-leader, which answers no client.
 /// 5. A machine starts from the snapshot of the store. [`Effect::Restore`] puts the durable one in its place and is
 ///    reported like an application, without results.
 /// 6. [`Effect::Snapshot`] may take its time and is reported by [`Input::SnapshotTaken`], with the index of the state
@@ -75,7 +75,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// 9. Entries of all kinds let the machine's log time pass. Where its next expiry changes, [`Input::ExpiryAt`] says so;
 ///    it has no effects by itself.
 /// 10. Where the cluster has edges, a proposal's tags are set by [`edge::tagged`](crate::edge::tagged) before it is
-///     handed in, whatever its client has set.
+///     handed in, overwriting any that its client has set.
 /// 11. A message or request is handed in once all signatures hold that [`claims`](Self::claims) and
 ///     [`request_claims`](Self::request_claims) list at that moment: who verifies ahead of a step asks anew where the
 ///     members ([`epoch`](crate::replica::epoch)) have changed. Of one that fails, [`Input::Forged`] tells whose channel it

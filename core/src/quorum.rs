@@ -183,7 +183,7 @@ impl Byzantine {
         few::after(&self.voters, source, own)
     }
 
-    /// Whether these are enough distinct voters; a name that comes twice counts once, whatever comes between.
+    /// Whether these are enough distinct voters. A repeated name counts once, even if the repeats are not adjacent.
     pub fn is_quorum(&self, named: impl Iterator<Item = NodeId>) -> bool {
         self.distinct(named) >= self.needed
     }

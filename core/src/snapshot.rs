@@ -39,7 +39,7 @@ pub struct Taken {
     pub hash: Option<Hash256>,
 }
 
-/// What a snapshot stands for.
+/// A snapshot's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotMeta {
     /// The last entry that it holds (§7, "last included index").
@@ -68,7 +68,7 @@ impl SnapshotMeta {
 /// The state at one index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// What it stands for.
+    /// The snapshot's metadata.
     pub meta: SnapshotMeta,
     /// The machine with its sessions, as the machine writes them.
     #[serde(with = "crate::readable")]

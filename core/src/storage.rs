@@ -84,7 +84,7 @@ pub struct DiskImage<H> {
     pub format: Option<Arc<Format>>,
     /// Starts counted; raised and synced before each start.
     pub incarnation: Incarnation,
-    /// Term and vote, or whatever else the protocol must not forget.
+    /// The state that the protocol must not forget, such as term and vote.
     pub hard: H,
     /// The synced log, after `base`.
     pub log: Vec<Arc<Entry>>,
@@ -118,8 +118,8 @@ impl<H: Hard> DiskImage<H> {
 }
 
 impl<H> DiskImage<H> {
-    /// Refuses the store of another cluster or node. One that was never formatted, or was lost, belongs to nobody: its
-    /// node starts and stays silent.
+    /// Refuses the store of another cluster or node. An unformatted or lost store has no owner: its node starts and
+    /// stays silent.
     ///
     /// # Errors
     /// Whose store it is, and whose was expected.

@@ -26,11 +26,11 @@ macro_rules! number {
 }
 
 number!(
-    /// A member of the cluster, written `n1`, `n2`, …; 0 stands for the world itself in record ids.
+    /// A member of the cluster, written `n1`, `n2`, …; in record ids, 0 means the world itself.
     NodeId(u32), "n"
 );
-/// A client, written `c1`, `c2`, …; 0 stands for nobody (no-ops and configurations). From [`ClientId::NODES`] on
-/// clients are nodes, written as these; the one before them is the operator.
+/// A client, written `c1`, `c2`, …; 0 means no client (no-ops and configurations). Ids from [`ClientId::NODES`] on are
+/// nodes and are written as nodes. The id just below is the operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClientId(pub u64);

@@ -27,7 +27,7 @@ pub const VERSION: u8 = 2;
 /// The oldest version that is read, by [`Frame::decode_within`].
 pub const OLDEST_VERSION: u8 = 1;
 
-/// Largest frame that anybody reads: the state of a node with a full log fits.
+/// The largest frame that a receiver accepts. It fits the state of a node with a full log.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
 
 /// Largest frame that an observer or a controller may send: commands are small.
@@ -296,7 +296,7 @@ pub enum Code {
     Full,
     /// This role may not send this frame.
     NotAllowed,
-    /// Nobody in the room can carry the command out.
+    /// The room has no host that can execute the command.
     NoHost,
     /// This source cannot carry out this kind of command.
     NotSupported,

@@ -171,9 +171,9 @@ impl Client {
             }
             // What it asks is never relaxed; the answer that counts still comes.
             Outcome::Accepted { .. } => Vec::new(),
-            // One replica's word proves nothing, and Raft's nodes give none.
+            // One replica's reply proves nothing, and Raft nodes send no such replies.
             Outcome::Replied(_) => Vec::new(),
-            // Nobody would take it: trying again is of no use.
+            // Every node would refuse it, so a retry is pointless.
             Outcome::TooLarge { bytes, limit } => {
                 let Some(open) = self.open.remove(&number) else { return Vec::new() };
                 let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };

@@ -7,7 +7,7 @@
 #[error("the operating system gives no random bytes: {0}")]
 pub struct NoEntropy(getrandom::Error);
 
-/// A seed that nobody can guess.
+/// Returns an unpredictable seed.
 ///
 /// # Errors
 /// The operating system has no randomness to give.

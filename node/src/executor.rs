@@ -41,7 +41,7 @@ const MAX_LOG_BYTES: u64 = 3 << 20;
 /// What one entry weighs beside its payload.
 const ENTRY_BYTES: u64 = 64;
 
-/// A machine's clock runs as fast as global time, as far as anybody here can tell.
+/// A native node cannot measure its clock's drift, so it assumes the rate of global time.
 const TRUE_RATE_PPM: u32 = 1_000_000;
 
 /// One running node, without its surroundings.

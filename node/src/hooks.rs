@@ -14,7 +14,7 @@ pub trait Hooks: Send + 'static {
     /// Its role or its term changed.
     fn on_state(&mut self, _role: Role, _term: Term) {}
 
-    /// It knows another leader, itself perhaps; `None` while it knows nobody.
+    /// Called when the known leader changes, possibly to this node. `None` means that no leader is known.
     fn on_leader(&mut self, _leader: Option<NodeId>, _term: Term) {}
 
     /// It knows that entries after `from` and up to `through` are committed.

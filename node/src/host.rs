@@ -337,7 +337,7 @@ impl Owner {
         }
     }
 
-    /// A node's connection is over. Where it was killed, all that it published stands in the stream by now.
+    /// Handles the end of a node's connection. If the node was killed, the stream now holds all that it published.
     fn on_gone(&mut self, node: NodeId) {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
         if let Lifecycle::Ending { order, .. } = owned.state {

@@ -116,7 +116,7 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
                 Role::Node(_) | Role::Host => may_be_node,
                 Role::Observer | Role::Controller => true,
             };
-            // One answer for an unknown room and a wrong token: which rooms there are is nobody's business.
+            // An unknown room and a wrong token get the same answer, so that callers cannot discover rooms.
             let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
             let refused = || Some(Code::NotAdmitted.with("room and token do not fit; open the URL that serve printed"));
             room.map(|room| (hello, room)).ok_or_else(refused)

@@ -421,7 +421,7 @@ impl State {
         }
     }
 
-    /// What stands before the first record of a stretch: a beginning for who is new, a gap where records are missing.
+    /// The marks that precede a stretch of records: a beginning for a new reader, and a gap if records are missing.
     fn start_marks(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
         let mut marks = Batch::default();
         if new && let Some(cluster) = &self.cluster {

@@ -85,7 +85,7 @@ struct ServerState {
 }
 
 impl Relay {
-    /// Listens; nobody is served before [`Relay::run`].
+    /// Binds the address. The relay serves no connection before [`Relay::run`].
     ///
     /// # Errors
     /// The address cannot be listened on.

@@ -50,11 +50,11 @@ impl From<Error> for JsValue {
     }
 }
 
-/// An object whose members are read; errors are in words.
+/// Reads the members of an object. Errors are messages for the user.
 struct Members<'a>(Option<&'a JsValue>);
 
 impl<'a> Members<'a> {
-    /// Refuses what is no object, and members that nobody reads. A missing object has no members.
+    /// Refuses non-objects and unknown members. A missing object has no members.
     fn of(value: &'a JsValue, known: &[&str]) -> Result<Self, String> {
         if value.is_undefined() || value.is_null() {
             return Ok(Self(None));
@@ -235,7 +235,7 @@ fn shown(value: &JsValue) -> String {
     let text = match value.as_string() {
         Some(text) => format!("\"{text}\""),
         None => js_sys::JSON::stringify(value).ok().and_then(|json| json.as_string()).unwrap_or_else(|| {
-            // What JSON has no word for: undefined, functions, symbols.
+            // Values that JSON cannot represent: undefined, functions, symbols.
             value.js_typeof().as_string().unwrap_or_default()
         }),
     };

@@ -41,8 +41,7 @@ impl History {
 
 /// The places of the commands by hand among the scenario's steps.
 ///
-/// A command stands behind all steps that have run, so that the places rise and
-/// no later command moves an earlier one.
+/// A command follows all steps that have run. Positions therefore rise, and a later command never moves an earlier one.
 #[derive(Clone, Debug, Default)]
 pub struct ByHand(Vec<usize>);
 

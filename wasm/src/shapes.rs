@@ -142,7 +142,7 @@ pub struct RecordShape {
 }
 
 impl RecordShape {
-    /// A record with its words; `lookup` finds the sending of messages.
+    /// A record with its narration. `lookup` finds the record that sent a message.
     pub fn new<'a>(
         record: &Record,
         protocol: ProtocolName,

@@ -17,10 +17,10 @@ use crate::memory;
 use crate::past::{ByHand, History};
 use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 
-/// How many nodes a run has where nobody says: the smallest cluster that survives two crashes.
+/// The default number of nodes: the smallest cluster that survives two crashes.
 const DEFAULT_NODES: u32 = 5;
 
-/// When a run without a scenario ends where nobody says: the longest that a scenario may take.
+/// The default end of a run without a scenario: the longest time that a scenario may take.
 const LONGEST: Time = Time(3_600_000_000);
 
 /// How many events happen between two collections of their records, which bounds what waits to be collected.
@@ -78,11 +78,11 @@ impl Simulation {
         Ok(())
     }
 
-    /// A client proposes an operation to a node, or to the one that it believes to lead. What comes of it
-    /// stands in `view().clients`. Throws `bad-operation`, `bad-node` or `bad-command`.
+    /// A client proposes an operation to a node, or to the node that it believes to lead. The outcome appears in
+    /// `view().clients`. Throws `bad-operation`, `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// An operation or node that cannot be read, or nobody who could propose.
+    /// The operation or node cannot be read, or no client can propose.
     pub fn propose(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Operation")] operation: &JsValue,
@@ -129,7 +129,7 @@ impl Simulation {
     /// Throws `bad-options`, `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// Groups that cannot be read, or a node that stands in two.
+    /// The groups cannot be read, or a node is in two groups.
     pub fn partition(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "string[][]")] groups: &JsValue,

@@ -1,9 +1,7 @@
 //! How does a page in headless Chromium tell what it measured?
 //!
-//! The folder is served on a free port of this machine; the page posts one
-//! answer. One request at a time, and only what such a page asks: this is no
-//! server for anybody else. Whatever happens, the browser is ended and its
-//! profile removed.
+//! This module serves the folder on a free local port, and the page posts one answer. It is not a general server: it
+//! handles one request at a time, and only those of such a page. It always ends the browser and removes its profile.
 
 use crate::tools;
 use anyhow::{Context as _, Result, bail};

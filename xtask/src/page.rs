@@ -164,8 +164,8 @@ pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
     }
 }
 
-/// The address that `serve` will want, where somebody listens there already. Whatever else is wrong with the arguments
-/// `serve` itself says; this one is worth knowing before minutes of building.
+/// The address that `serve` will bind, if it is already in use. This check saves minutes of building. `serve` itself
+/// reports all other errors in the arguments.
 fn taken(arguments: &[OsString]) -> Option<SocketAddr> {
     let mut words = arguments.iter().filter_map(|word| word.to_str());
     let mut wanted = "127.0.0.1:8080";

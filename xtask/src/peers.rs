@@ -29,11 +29,11 @@ const WARM_UP: &str = "1500000";
 const COMMANDS: &str = "1000000";
 const COMPACT_EVERY: &str = "8192";
 
-/// The profile of everybody who is measured natively.
+/// The build profile of all native measurements.
 const NATIVE: &str = "native-bench";
 const WASM: &str = "wasm32-unknown-unknown";
 
-/// Runs the benchmark's program with these arguments; without any, everybody in every setup.
+/// Runs the benchmark program with these arguments. Without any, it measures every implementation in every setup.
 pub fn native(arguments: &[OsString]) -> Result<()> {
     let program = build_program()?;
     let all = ["peers", "--nodes", "3,5", "--payload-bytes", "16,256"].map(OsString::from);

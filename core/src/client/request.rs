@@ -73,7 +73,7 @@ impl From<Bundle> for Parts {
     }
 }
 
-/// The canonical encoding: fixed widths, lengths before whatever varies.
+/// Hashes the canonical encoding: fixed-width numbers, and a length before each variable-length field.
 fn hash(proposals: &[Proposal]) -> Hash256 {
     let mut hasher = Hasher256::new();
     hasher.number(proposals.len() as u64);

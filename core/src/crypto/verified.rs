@@ -16,7 +16,7 @@ use crate::few;
 /// remembered.
 const MANY: usize = 8;
 
-/// So many at once: the work grows with their number and not with its square, whatever a message claims.
+/// The most claims handled at once. This keeps the work linear in the number of claims in a message.
 const TOGETHER: usize = 512;
 
 /// A bounded memory of claims that held.

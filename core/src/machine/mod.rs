@@ -103,7 +103,8 @@ fn read_state<T: for<'de> serde::Deserialize<'de>>(bytes: &[u8]) -> Result<T, No
     }
 }
 
-/// Whether a name can be written in one word: only such names are taken, so that every command has a text.
+/// Whether a name is non-empty and has no whitespace. Machines accept only such names, so every command has a text
+/// form.
 fn is_word(name: &str) -> bool {
     !name.is_empty() && !name.contains(char::is_whitespace)
 }

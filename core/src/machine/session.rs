@@ -10,12 +10,11 @@
 //! Each command names its session by the index of the opening entry. A late duplicate of that entry therefore opens a
 //! different session, in which old commands cannot execute.
 //!
-//! What replicas ask for under their own keys needs no session: that a node is
-//! convicted of a lie ([`decided`]). A convicted node stays in this state,
-//! whatever the machine makes of it. Nor does a change of members, which the
-//! protocols look at and the machine does not ([`change`]).
+//! Two kinds of request need no session. A replica requests a conviction under its own key ([`decided`]); this layer
+//! records it, regardless of what the machine does with it. A membership change concerns only the protocols, and the
+//! machine ignores it ([`change`]).
 //!
-//! Read `payload` next: what a client says, and what it hears.
+//! Read `payload` next for the requests and their answers.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher as _};
@@ -156,7 +155,7 @@ impl<S: StateMachine> Sessions<S> {
         self
     }
 
-    /// Takes whatever comes after a higher number for a retry (rule `session.each-number-by-itself`).
+    /// Treats a request that arrives after a higher number as a retry (rule `session.each-number-by-itself`).
     pub fn swallowing_late_numbers(mut self) -> Self {
         self.swallows_late = true;
         self
@@ -303,8 +302,8 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// A replica asks for a conviction. Its signatures were verified by all who took part in ordering it; the words are
-    /// judged again, and the first piece against a node counts.
+    /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures. This
+    /// judges the attestations again. Only the first conviction of a node counts.
     fn judge(&mut self, log_time: Wall, evidence: Option<Evidence>) -> SessionAnswer {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
             return SessionAnswer::Malformed;
@@ -324,8 +323,8 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// What the client asked for before it asked for this session belongs to an earlier one, whose results are gone:
-    /// such a number is never executed here, as nobody could tell it from one that was executed there.
+    /// Opens a session. Lower request numbers belong to an earlier session, whose results are gone. The new session
+    /// never executes them, because the earlier one may have done so.
     fn open(&mut self, client: ClientId, number: RequestNumber, index: LogIndex, log_time: Wall) -> LogIndex {
         if let Some(session) = self.sessions.get_mut(&client) {
             (session.last_used, session.last_used_at) = (index, log_time);

@@ -1,14 +1,11 @@
 //! A state machine for versioned workflow cases.
 //!
-//! A case has a state, policies, overlays and further facts, and a version that
-//! rises by one with each change. A change names the version that it makes, so
-//! that it can be sent any number of times by anybody: the same change of the
-//! same version is done once, another change of a version that is made already
-//! is refused. Sessions protect one client's retries; versions protect a case
-//! from two workers that do the same work.
+//! A case has a state, policies, overlays, further facts and a version. Each change raises the version by one and names
+//! the version that it creates. Any client can therefore repeat a change: the machine applies it once, and refuses a
+//! different change for an existing version. Sessions protect one client's retries. Versions protect a case from two
+//! workers that do the same work.
 //!
-//! Cases are never removed here, and no order of states is prescribed: which
-//! state may follow which is the workers' business.
+//! The machine never removes a case. The workers decide which state may follow which.
 
 use core::fmt;
 use core::str::FromStr;

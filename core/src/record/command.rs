@@ -188,7 +188,7 @@ pub enum CommandOf<A: Addressing> {
         nodes: A::Nodes,
         /// How, by name, in the order in which what they send passes through it.
         tricks: Vec<String>,
-        /// Whom it is meant for, nodes and clients; nobody named: the run's seed decides.
+        /// The target nodes and clients. If empty, the run's seed decides.
         against: A::Ends,
     },
     /// A request from this client instead of the default one.

@@ -1,9 +1,7 @@
 //! Batches of requests.
 //!
-//! A batch holds bundles of requests and the log time that its proposer stamped.
-//! Once it is decided it becomes entries: one for each request, and a tick where
-//! it has nothing but a time. A batch with neither leaves no entry (PBFT §4.4's
-//! null request).
+//! A batch holds bundles of requests and its proposer's log time. A decided batch becomes one entry per request, or a
+//! tick if it has only a time. A batch with neither produces no entry (PBFT §4.4's null request).
 
 use std::sync::Arc;
 
@@ -109,14 +107,14 @@ impl Batch {
         self.hash
     }
 
-    /// Whether an honest proposer may have made it: requests have a time, and every bundle is what a client sends.
+    /// Whether an honest proposer could have made it: requests come with a time, and every bundle is well formed.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         (self.log_time.is_some() || self.bundles.is_empty())
             && self.bundles.iter().all(|bundle| bundle.is_well_formed())
     }
 
-    /// What has to be verified before it is believed: the signature of each bundle, and those in evidence.
+    /// Lists the signatures to verify: that of each bundle, and those in evidence.
     pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
         self.bundles.iter().for_each(|bundle| bundle.claims(cluster, claims));
     }
@@ -127,8 +125,8 @@ impl Batch {
         self.entries_after(last, term, Wall(0))
     }
 
-    /// The same after entries of the log time `previous`. Where batches were proposed in one order and are decided in
-    /// another, a stamp may be older than the one before it; log time never falls all the same.
+    /// Like `entries`, after entries with log time `previous`. Batches decided out of proposal order may have an older
+    /// stamp than their predecessor. Log time still never decreases.
     #[must_use]
     pub fn entries_after(&self, last: LogIndex, term: Term, previous: Wall) -> Entries {
         let Some(log_time) = self.log_time.map(|stamp| stamp.max(previous)) else { return Entries::new() };

@@ -1,9 +1,8 @@
 //! Quorum certificates.
 //!
-//! Signatures of enough distinct voters over one statement. The voters' own
-//! statement is computed by a node that uses the certificate, so that a certificate
-//! can prove nothing but what its place in a message says. Signatures are
-//! verified by the executor; [`Certificate::is_enough`] counts.
+//! A certificate holds signatures of enough distinct voters over one statement. The receiver computes that statement
+//! itself, so a certificate proves only what its position in the message implies. The executor verifies the signatures.
+//! [`Certificate::is_enough`] counts them.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +15,7 @@ use crate::types::NodeId;
 pub struct Certificate(Vec<(NodeId, Signature)>);
 
 impl Certificate {
-    /// The first `needed` of these signatures by voter: no more than enough travels.
+    /// Keeps the first `needed` signatures in voter order, so that messages carry no more than necessary.
     #[must_use]
     pub fn of(signatures: impl Iterator<Item = (NodeId, Signature)>, needed: u32) -> Self {
         let mut list: Vec<(NodeId, Signature)> = Vec::with_capacity(needed as usize);
@@ -40,14 +39,15 @@ impl Certificate {
         &self.0
     }
 
-    /// Whether it names a quorum, each voter once and in order, and nobody else: one certificate has one form.
+    /// Whether the signers form a quorum, are all voters, and are sorted without repeats. This makes the form
+    /// canonical.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine) -> bool {
         let in_order = self.0.windows(2).all(|pair| pair[0].0 < pair[1].0);
         in_order && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
     }
 
-    /// What has to be verified before it is believed, where each voter signed what `statement` says of it.
+    /// Lists the signatures to verify. `statement` returns what each voter signed.
     pub fn claims(&self, statement: impl Fn(NodeId) -> Statement, claims: &mut Vec<Claim>) {
         claims.extend(self.0.iter().map(|(voter, signature)| Claim {
             by: Identity::Node(*voter),

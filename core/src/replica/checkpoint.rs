@@ -1,13 +1,11 @@
 //! Checkpoint certificates.
 //!
-//! Replicas sign a [`Checkpoint`]: where it is in the order of batches and
-//! in the log, and the hash of the snapshot's bytes, which hold the state and
-//! the sessions with the results that clients were told (PBFT §4.3). Signatures
-//! of a quorum make it *stable* ([`StableCheckpoint`]): the log up to it may go,
-//! and a node that lacks it may take the snapshot from anybody, liars included.
-//! [`Checkpoints`] counts, in bounded memory.
+//! Replicas sign a [`Checkpoint`]: a position in the order of batches and in the log, and the hash of the snapshot. The
+//! snapshot holds the state, and the sessions with the results that clients received (PBFT §4.3). A quorum of
+//! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to it, and
+//! may fetch the snapshot from any peer, even a liar. [`Checkpoints`] counts the signatures in bounded memory.
 //!
-//! Left out: how the snapshot travels (`transfer`), and who makes one when.
+//! Left out: snapshot transfer (`transfer`), and when replicas take snapshots.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +16,7 @@ use crate::quorum::Byzantine;
 use crate::snapshot::{Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
-/// What the statement of a checkpoint is, among those of a protocol's domain.
+/// The statement kind of a checkpoint within a protocol's domain.
 pub const CHECKPOINT: u8 = 32;
 
 /// A state, by hash.
@@ -36,14 +34,14 @@ pub struct Checkpoint {
     pub membership: Hash256,
     /// The machine's own digest of the state.
     pub digest: Digest,
-    /// The snapshot's length in bytes: how much memory it may take is known before the first byte.
+    /// The snapshot's length in bytes. It bounds the memory of a transfer in advance.
     pub bytes: u64,
     /// The hash of the snapshot's bytes.
     pub snapshot: Hash256,
 }
 
 impl Checkpoint {
-    /// What stands for these members.
+    /// The hash of these members.
     #[must_use]
     pub fn membership_hash(members: &Membership) -> Hash256 {
         Hash256::of(&members.encode())
@@ -70,7 +68,7 @@ impl Checkpoint {
         }
     }
 
-    /// What a snapshot of it stands for, where these are the members.
+    /// The metadata of this checkpoint's snapshot, given its members.
     #[must_use]
     pub fn meta(&self, membership: Membership) -> SnapshotMeta {
         let Self { index, term, log_time, digest, .. } = *self;
@@ -97,7 +95,7 @@ impl Checkpoint {
             .hash(&self.snapshot)
     }
 
-    /// What has to be verified before one replica's word for it is believed.
+    /// The claim to verify for one replica's signature of this checkpoint.
     #[must_use]
     pub fn claim(&self, domain: &Domain, by: NodeId, signature: Signature) -> Claim {
         Claim { by: Identity::Node(by), statement: self.statement(domain), signature }
@@ -107,14 +105,14 @@ impl Checkpoint {
 /// A checkpoint with its proof.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StableCheckpoint {
-    /// Which.
+    /// The checkpoint.
     pub checkpoint: Checkpoint,
     /// Signed by a quorum.
     pub certificate: Certificate,
 }
 
 impl StableCheckpoint {
-    /// Whether a quorum has signed it and its numbers are possible; signatures are verified apart.
+    /// Whether a quorum has signed it and its numbers are in range. Does not verify signatures.
     #[must_use]
     pub fn is_proven(&self, quorum: &Byzantine) -> bool {
         let Checkpoint { sequence, index, term, .. } = self.checkpoint;
@@ -122,7 +120,7 @@ impl StableCheckpoint {
         possible && sequence > Sequence(0) && self.certificate.is_enough(quorum)
     }
 
-    /// What has to be verified before it is believed.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let statement = self.checkpoint.statement(domain);
         self.certificate.claims(|_| statement.clone(), claims);
@@ -137,16 +135,16 @@ struct Vote {
     signature: Signature,
 }
 
-/// Checkpoints on their way to be stable: at most one of each voter and sequence, so that memory is bounded by the
-/// range of sequences that the caller lets in.
+/// The votes for checkpoints that are not stable yet. It keeps one per voter and sequence number, so the range that the
+/// caller admits bounds the memory.
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoints {
     votes: Vec<Vote>,
 }
 
 impl Checkpoints {
-    /// Takes a verified word of one voter. Returns the proof once a quorum says the same; a voter's first word for a
-    /// sequence is the one that counts.
+    /// Adds one voter's verified signature. Returns the proof once a quorum has signed the same checkpoint. Only a
+    /// voter's first vote for a sequence number counts.
     pub fn take(
         &mut self,
         voter: NodeId,
@@ -166,24 +164,24 @@ impl Checkpoints {
         })
     }
 
-    /// What this voter has said of this sequence.
+    /// This voter's vote for this sequence number.
     #[must_use]
     pub fn said(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
         let of = |vote: &&Vote| vote.voter == voter && vote.checkpoint.sequence == sequence;
         self.votes.iter().find(of).map(|vote| (vote.checkpoint, vote.signature))
     }
 
-    /// All that this voter has said.
+    /// All votes of this voter.
     pub fn said_by(&self, voter: NodeId) -> impl Iterator<Item = (Checkpoint, Signature)> {
         self.votes.iter().filter(move |vote| vote.voter == voter).map(|vote| (vote.checkpoint, vote.signature))
     }
 
-    /// All up to this sequence are of no use any more.
+    /// Drops all votes up to and including this sequence number.
     pub fn forget_through(&mut self, sequence: Sequence) {
         self.votes.retain(|vote| vote.checkpoint.sequence > sequence);
     }
 
-    /// How many words are kept.
+    /// The number of votes kept.
     #[must_use]
     pub fn len(&self) -> usize {
         self.votes.len()

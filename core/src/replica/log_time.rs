@@ -1,9 +1,8 @@
 //! Validation of log time.
 //!
-//! A proposer that lies could move log time to where leases and expiries end.
-//! A stamp is believed where it is close to the believer's own wall clock; where
-//! log time has fallen behind or run ahead, only the one stamp that brings it
-//! back is believed, so that honest nodes agree on what to do.
+//! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
+//! it is close to its own wall clock. If log time is far behind or ahead, only the one stamp that corrects it is valid,
+//! so honest nodes agree.
 
 use serde::{Deserialize, Serialize};
 

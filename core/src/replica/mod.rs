@@ -43,7 +43,7 @@ pub use crate::client::{reply, request, session};
 use crate::crypto::Signer;
 use crate::types::NodeId;
 
-/// Where a node finds its key. The laboratory has those of all its nodes, a native node its own alone.
+/// Provides signing keys. The laboratory has the keys of all its nodes, and a native node has only its own.
 pub trait Signers: Debug + Send + Sync {
     /// The signer of this node; `None` where its key is not here, and then the node stays silent.
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>>;

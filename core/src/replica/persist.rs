@@ -1,9 +1,8 @@
 //! Tracking of pending and durable writes.
 //!
-//! All that one step writes goes out as one write under one ticket, reserved
-//! when the step first needs it; the disk confirms writes in order. The log holds
-//! what is committed and never shrinks at its end, so that a confirmed write stays
-//! true. What a protocol writes besides the log, it adds beside its hard state.
+//! Each step issues at most one write, under a ticket that it reserves on first use. The disk confirms writes in order.
+//! The log holds only committed entries and is never truncated at its end, so a confirmation stays valid. Each protocol
+//! adds its own hard state to the write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -86,7 +85,7 @@ impl<H: Default> Persist<H> {
         self.open.is_some()
     }
 
-    /// The write to wait for before anybody may rely on what was written so far; `None` where all of it is durable.
+    /// The ticket whose completion makes all writes so far durable. `None` if they already are.
     pub(crate) fn promise(&self) -> Option<Ticket> {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }

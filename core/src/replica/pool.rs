@@ -1,16 +1,12 @@
 //! Which requests wait, and which were answered?
 //!
-//! A replica keeps the bundles that clients have sent it until they are
-//! executed, in order of their arrival; a node that proposes takes from here what is
-//! not proposed yet. It also keeps the last replies of each client, so that a
-//! request that comes again is answered again and not ordered again (PBFT
-//! §4.1). Both are bounded, and forgetting is always safe: what is ordered a
-//! second time is known to the session layer, which executes it once.
+//! A replica keeps clients' bundles in order of arrival until they are executed. A proposer takes those that are not
+//! proposed yet. The pool also keeps each client's last replies, so it answers a retry without ordering it again (PBFT
+//! §4.1). Both are bounded. Forgetting is always safe, because the session layer executes a request once even if it is
+//! ordered twice.
 //!
-//! **No client crowds out the others.** A client gets a place as long as its
-//! share, the new bundle included, is not larger than what stays free. However
-//! many clients ask for more than that, something stays free for a client that has
-//! nothing here yet.
+//! **No client crowds out the others.** The pool admits a bundle only if the client's share, including that bundle,
+//! does not exceed the remaining free space. Some space therefore always remains for a new client.
 //!
 //! Left out: when timers fire (they ask [`Pool::oldest`]), and who proposes.
 //! Read `batch` for what becomes of the bundles that are taken.
@@ -137,7 +133,7 @@ impl Pool {
         }
     }
 
-    /// Takes a verified bundle even where it was executed: a node that executes too does not remember it, and waits.
+    /// Admits a verified bundle even if it was executed, because a peer that does not remember it is waiting for it.
     pub fn admit_again(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
@@ -171,7 +167,7 @@ impl Pool {
         Admission::Pooled
     }
 
-    /// Takes verified bundles of clients and answers those that need no place: refused, or executed before.
+    /// Admits verified bundles from clients. Immediately answers those that are refused or already executed.
     pub fn take_in<M, H, E>(&mut self, now: Mono, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
         for bundle in bundles {
             match self.admit(now, Arc::clone(&bundle)) {
@@ -194,13 +190,13 @@ impl Pool {
         }
     }
 
-    /// Bundles that are not proposed yet, in order of arrival, and marks them as proposed. No more than these many
-    /// requests and bytes of payload; one bundle goes however large it is, so that none waits for ever.
+    /// Returns unproposed bundles in order of arrival, and marks them as proposed. It respects the limits on requests
+    /// and payload bytes, but the first bundle may exceed them, so that none waits forever.
     pub fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
         self.take_but(max_requests, max_bytes, |_| false)
     }
 
-    /// The same, but for those that have to wait.
+    /// Like `take`, but skips bundles for which `waits` is true.
     pub fn take_but(&mut self, max_requests: u32, max_bytes: u32, waits: impl Fn(&Bundle) -> bool) -> Vec<Arc<Bundle>> {
         let (mut taken, mut requests, mut bytes, mut left_out) = (Vec::new(), 0, 0, false);
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
@@ -229,7 +225,7 @@ impl Pool {
         self.has_unproposed_but(|_| false)
     }
 
-    /// The same, but for those that have to wait.
+    /// Like `has_unproposed`, but skips bundles for which `waits` is true.
     #[must_use]
     pub fn has_unproposed_but(&self, waits: impl Fn(&Bundle) -> bool) -> bool {
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
@@ -337,7 +333,7 @@ impl Pool {
         bundle.proposals().iter().map(|proposal| self.reply(proposal.client, proposal.number).cloned()).collect()
     }
 
-    /// When the oldest bundle arrived that is not executed, proposed or not: what timers measure.
+    /// The arrival time of the oldest unexecuted bundle, proposed or not. Timers measure from it.
     #[must_use]
     pub fn oldest(&self) -> Option<Mono> {
         self.pending.front().map(|pending| pending.arrived)

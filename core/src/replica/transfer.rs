@@ -40,7 +40,7 @@ pub struct Chunk {
 }
 
 impl FetchChunk {
-    /// The answer of a node thatse snapshot has this hash and these bytes; nothing where another one is asked for.
+    /// Answers from the snapshot with this hash and these bytes. `None` if the request is for another snapshot.
     #[must_use]
     pub fn answer(&self, snapshot: Hash256, data: &Bytes, chunk_bytes: u32) -> Option<Chunk> {
         let start = usize::try_from(self.offset).ok().filter(|start| *start <= data.len())?;
@@ -49,7 +49,7 @@ impl FetchChunk {
     }
 }
 
-/// What a chunk has led to.
+/// The result of receiving a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Arrival {
     /// It was of no use.
@@ -65,7 +65,7 @@ pub enum Arrival {
     },
 }
 
-/// A snapshot that arrives.
+/// An incoming snapshot.
 #[derive(Clone, Debug)]
 pub struct Transfer {
     proof: StableCheckpoint,
@@ -94,7 +94,7 @@ impl Transfer {
         Some(Self { proof, members, assembly, source, is_pure: true, must_be_pure: false, is_credulous: false })
     }
 
-    /// Takes any bytes of the right length, for lessons that show why they are verified.
+    /// Accepts any bytes of the right length. Lessons use this to show why replicas verify them.
     #[must_use]
     pub fn credulous(self) -> Self {
         Self { is_credulous: true, ..self }
@@ -124,7 +124,7 @@ impl Transfer {
         FetchChunk { snapshot: self.proof.checkpoint.snapshot, offset: self.assembly.offset() }
     }
 
-    /// Asks another one from here on: the one before has fallen silent.
+    /// Switches to another peer, because the previous one has fallen silent.
     pub fn ask(&mut self, source: NodeId) {
         if self.source == source {
             return;

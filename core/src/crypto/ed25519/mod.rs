@@ -72,7 +72,7 @@ pub enum KeyError {
     /// No point of the curve, or not in its canonical form.
     #[error("the public key of {0} is not a canonical point of the curve: copy it again")]
     Malformed(Identity),
-    /// One of the eight points that anybody can sign for.
+    /// The key is one of the eight small-order points, for which signatures can be forged.
     #[error("the public key of {0} is of small order, so that anybody could sign for it: draw another")]
     SmallOrder(Identity),
     /// The identity has another key already.

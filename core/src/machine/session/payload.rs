@@ -73,7 +73,7 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     }
 }
 
-/// Which ranges of a machine's state a payload touches; none where everybody needs it.
+/// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
 #[must_use]
 pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
     match Head::read(payload) {

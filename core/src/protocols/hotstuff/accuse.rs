@@ -82,7 +82,7 @@ pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &m
             timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
         }
         Message::TimeoutCertificate(proof) => attestations_in_timeouts(proof, take),
-        // Blocks that were asked for are known by their hashes: nobody verifies what is in them.
+        // Hashes authenticate fetched blocks, so the signatures in them are not verified.
         Message::Blocks(_)
         | Message::Fetch(_)
         | Message::Checkpoint(_)

@@ -1,10 +1,8 @@
 //! What is a block?
 //!
-//! A batch, and the certificate of the block that it follows: its parent is
-//! whatever that certificate certifies, so that the two can never differ
-//! (HotStuff §4, Algorithm 1 "createLeaf"). Its hash covers everything, the signatures of
-//! the certificate included: a node that fetches a certified block by its hash needs
-//! to verify nothing in it.
+//! A block holds a batch and the certificate of its parent. The certificate defines the parent, so the two cannot
+//! disagree (HotStuff §4, Algorithm 1 "createLeaf"). The block's hash covers everything, including the certificate's
+//! signatures. A node that fetches a certified block by hash therefore verifies nothing in it.
 //!
 //! Read `message` next for certificates, `block_tree` for where blocks are kept.
 
@@ -49,14 +47,14 @@ impl From<Block> for Parts {
 }
 
 impl Block {
-    /// The block of `view` that follows what `justify` certifies.
+    /// Creates a block of `view` that extends the block that `justify` certifies.
     #[must_use]
     pub fn new(view: Term, justify: Arc<QuorumCertificate>, batch: Batch) -> Self {
         let hash = hash(view, &justify, &batch.hash());
         Self { view, justify, batch, hash }
     }
 
-    /// What its hash is computed from.
+    /// The fields that the block's hash covers.
     #[must_use]
     pub fn header(&self) -> Header {
         Header { view: self.view, justify: Arc::clone(&self.justify), batch: self.batch.hash() }
@@ -74,19 +72,19 @@ impl Block {
         &self.justify
     }
 
-    /// The block that it follows.
+    /// The hash of its parent.
     #[must_use]
     pub fn parent(&self) -> Hash256 {
         self.justify.block
     }
 
-    /// What is executed once it is committed.
+    /// The batch that replicas execute once the block is committed.
     #[must_use]
     pub fn batch(&self) -> &Batch {
         &self.batch
     }
 
-    /// Its name.
+    /// The block's hash.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash

@@ -1,15 +1,12 @@
 //! Where are blocks kept, and for how long?
 //!
-//! Blocks hang together by the hashes of their parents (§4.2). The tree holds
-//! what may still be committed, and what was committed since the last stable
-//! checkpoint, for replicas that lag behind. It grows by blocks whose parent is
-//! in it: by those that this replica has accepted in their view, one a view, and
-//! by certified ones that it has fetched. The last committed block is never
-//! removed.
+//! Each block names its parent by hash (§4.2). The tree holds the blocks that may still commit. For lagging replicas,
+//! it also holds those committed since the last stable checkpoint. A block joins only if its parent is in the tree. It
+//! is either a proposal that this replica accepted (one per view) or a certified block that it fetched. The tree never
+//! drops the last committed block.
 //!
-//! Bounded by `max_blocks`: beyond that the oldest committed ones go first, then
-//! branches that compete with the highest certificate. A chain that cannot be
-//! committed goes on growing, by blocks without requests (`propose`).
+//! `max_blocks` bounds the tree. Beyond it, the tree drops the oldest committed blocks first, then branches that
+//! compete with the highest certificate. A chain that cannot commit keeps growing by empty blocks (`proposals`).
 
 use std::sync::Arc;
 
@@ -25,7 +22,7 @@ pub(super) struct BlockTree {
     /// The block that all others follow, which need not be here: the first of all, or that of a checkpoint.
     root: Root,
     blocks: LiteMap<Hash256, Arc<Block>>,
-    /// Everybody has been told, by a proposal, that blocks up to this view are committed.
+    /// A proposal has shown all replicas that blocks up to this view are committed.
     told: Term,
     /// Views of the blocks with requests that came after that.
     untold: Vec<Term>,
@@ -44,18 +41,18 @@ impl BlockTree {
         Self { root, blocks: LiteMap::new(), told: root.view, untold: Vec::new() }
     }
 
-    /// Everybody has been told that blocks up to this view are committed.
+    /// Records that a proposal has announced the commits up to this view.
     pub(super) fn tell(&mut self, committed: Term) {
         self.told = self.told.max(committed);
         self.untold.retain(|view| *view > committed);
     }
 
-    /// Up to which view everybody has been told what is committed.
+    /// The view up to which proposals have announced the commits.
     pub(super) fn told(&self) -> Term {
         self.told
     }
 
-    /// Whether there are requests in blocks that not everybody knows to be committed.
+    /// Whether a block with requests still waits for a proposal to announce its commit.
     pub(super) fn has_untold(&self) -> bool {
         !self.untold.is_empty()
     }

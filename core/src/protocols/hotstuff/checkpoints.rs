@@ -1,12 +1,10 @@
 //! Checkpoints and pruning of blocks.
 //!
-//! After every so many blocks with entries each replica makes a snapshot of its
-//! state right there, signs what it is and tells all (PBFT §4.3; HotStuff leaves
-//! it open). Signatures of a quorum make the checkpoint stable: the log and the
-//! blocks up to it go, in one write with the snapshot that takes their place.
+//! After a fixed number of blocks with entries, each replica snapshots its state and broadcasts a signed checkpoint
+//! (PBFT §4.3; HotStuff leaves it open). A quorum of signatures makes the checkpoint stable. One write then replaces
+//! the log and the blocks up to it with the snapshot.
 //!
-//! Bounded: one snapshot being made, two that are not proven yet, and words of
-//! others for so many checkpoints ahead ([`AHEAD`]).
+//! Bounded: one snapshot in progress, two unproven ones, and peers' votes for the next [`AHEAD`] checkpoints.
 
 use std::sync::Arc;
 
@@ -18,8 +16,8 @@ use crate::rules::Rules;
 use crate::snapshot::Taken;
 use crate::types::{NodeId, Sequence};
 
-/// Words for checkpoints that are further ahead of the stable one are not kept: a node that is so far behind is helped
-/// with a proof.
+/// A replica keeps votes for this many checkpoints after the newest proven one. If it lags further, it catches up from
+/// a checkpoint certificate.
 const AHEAD: u64 = 4;
 
 /// Snapshots that are kept until they are proven.

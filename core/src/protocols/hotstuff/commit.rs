@@ -1,14 +1,11 @@
 //! The commit rule and execution.
 //!
-//! A block is committed once it, its child and its grandchild are certified and
-//! their views follow each other (§5: "three-chain", with direct parents). Its
-//! ancestors are committed with it. Their batches become entries of the log, and
-//! entries are applied once they are durable; each replica then answers the
-//! clients for itself.
+//! A block is committed once it, its child and its grandchild are certified in consecutive views (§5: "three-chain",
+//! with direct parents). Its ancestors commit with it. Their batches become log entries. Each replica applies the
+//! entries once they are durable, and answers the clients itself.
 //!
-//! Without the consecutive views a quorum may be locked below the block while
-//! another branch is certified in between (trap: commit without consecutive
-//! views).
+//! The views must be consecutive. Otherwise a quorum may be locked below the block while another branch is certified in
+//! between (trap: commit without consecutive views).
 
 use std::sync::Arc;
 
@@ -62,21 +59,21 @@ impl<R: Rules> HotStuff<R> {
         block.view() > self.committed.view && !self.held && !self.is_over()
     }
 
-    /// Up to which view a block proves to everybody who gets it what is committed. That this replica knows more proves
-    /// nothing to the others: the certificate that told it may be of a branch that was given up.
+    /// The view up to which `block` proves commits to its receivers. This replica may know of later commits, but from a
+    /// certificate on an abandoned branch that its peers do not have.
     fn told_by(&self, block: &Block) -> Term {
         let thirds = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.told());
         let mut chains = thirds.filter_map(|third| self.three_chain(third));
         chains.find(|(_, views)| self.commits(*views)).map_or(Term(0), |(first, _)| first.view())
     }
 
-    /// Everybody gets this block.
+    /// Records the commits that this block announces to all replicas.
     pub(super) fn tell(&mut self, block: &Block) {
         let told = self.told_by(block);
         self.tree.tell(told);
     }
 
-    /// Everybody got the blocks that are here after a restart.
+    /// After a restart, treats the stored blocks as received by all replicas.
     pub(super) fn recover_told(&mut self) {
         let told = self.tree.iter().map(|block| self.told_by(block)).max();
         self.tree.tell(told.unwrap_or_default());

@@ -156,7 +156,7 @@ impl Settings {
 /// Settings that cannot work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Nobody could vote.
+    /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// The list is not sorted, or names a voter twice.

@@ -1,7 +1,7 @@
 //! What happened in HotStuff, and why?
 //!
-//! Typed events in the past tense, each with the values that decided. They are
-//! for people: dropping every one changes nothing else.
+//! Events are typed, in the past tense, and carry the values that decided them. They only inform: dropping them changes
+//! no behaviour.
 
 use serde::{Deserialize, Serialize};
 
@@ -197,7 +197,7 @@ pub enum ViewReason {
     Certificate,
     /// The view before was given up by a quorum.
     TimeoutCertificate,
-    /// The replica's own timer ran out, and nobody was asked (the rule of timeout certificates is off).
+    /// The replica's own timer expired, and it did not wait for a quorum (the rule of timeout certificates is off).
     Alone,
 }
 

@@ -40,8 +40,8 @@ impl Default for Committed {
 }
 
 impl Committed {
-    /// The block before all others of an instance that begins with this state. Its hash stands for the state and for
-    /// the instance, so that a block of one instance follows none of another.
+    /// The genesis block of an instance that starts from `root`. Its hash covers the state and the instance, so a block
+    /// never extends a block of another instance.
     #[must_use]
     pub fn before(root: &Checkpoint, domain: &Domain) -> Self {
         let Checkpoint { sequence, index, log_time, .. } = *root;
@@ -49,7 +49,7 @@ impl Committed {
         Self { view: Term(0), block: Some(block), sequence, index, log_time: Some(log_time) }
     }
 
-    /// What is committed once the block that follows is.
+    /// The commit point after `block`, the next block, commits.
     #[must_use]
     pub fn with(self, block: &Block) -> Self {
         let batch = block.batch();
@@ -75,15 +75,15 @@ pub struct HardState {
     pub root: Committed,
     /// The highest certificate (§4.2, "prepareQC"; §5, "genericQC").
     pub high: Option<Arc<QuorumCertificate>>,
-    /// Why the view before the replica's has no certificate.
+    /// The timeout certificate that ended the previous view.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
     /// Blocks after `root`, committed or not.
     pub blocks: Vec<Arc<Block>>,
-    /// Blocks that are given up although they are after `root`.
+    /// Blocks after `root` that the replica has dropped.
     pub dropped: Vec<Hash256>,
     /// The newest proven checkpoint.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// What it must not forget of epochs. A write that begins one leaves nothing else of what was here.
+    /// The durable state of epochs. A write that starts an epoch discards all other fields.
     pub epoch: epoch::HardState,
 }
 

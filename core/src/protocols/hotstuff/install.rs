@@ -59,7 +59,7 @@ impl<R: Rules> HotStuff<R> {
         out.send(incoming.transfer.source(), Message::FetchChunk(incoming.transfer.request()), None);
     }
 
-    /// Asks the next one where nobody has answered in time.
+    /// Asks the next peer if the current one has not answered in time.
     pub(super) fn retry_transfer(&mut self, now: Now, out: &mut Effects) {
         let Some(incoming) = &self.sync.incoming else { return };
         if incoming.transfer.proof().checkpoint.sequence <= self.committed.sequence && !self.held {

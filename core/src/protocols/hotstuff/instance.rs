@@ -9,11 +9,11 @@
 //! After the end, a replica ignores views. It repeats the final certificate with growing pauses, and sends it to any
 //! peer that is still in a view. One such replica is enough to bring all others to the end.
 //!
-//! **The beginning.** The genesis block has the hash of state and instance, its view is 0, and views count from there.
-//! Sequence numbers and log indexes go on, terms rise ([`Term::in_instance`]). A node that has the state goes on from
-//! it at once. A node without it is *held*: it votes, because a vote depends on blocks and not on the state, and it
-//! takes in no more blocks than a tree may hold; but it executes nothing until it has fetched the state, from those who
-//! have signed it or from the other voters. Then it commits what it has seen certified meanwhile.
+//! **The start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and
+//! log indexes continue, and terms rise ([`Term::in_instance`]). A node that has the state continues at once. A node
+//! without it is *held*. It votes, because votes depend only on blocks, and it accepts as many blocks as the tree
+//! holds. It executes nothing until it has fetched the state from its signers or from the other voters. Then it commits
+//! the blocks that it has seen certified meanwhile.
 
 use std::sync::Arc;
 

@@ -1,10 +1,9 @@
 //! What do replicas say to each other, and what do they sign?
 //!
-//! Chained HotStuff's generic message (§5) as a proposal, a vote and a
-//! certificate, and DiemBFT's timeouts (DiemBFT v4, "Pacemaker"). Votes,
-//! proposals and timeouts are signed by their senders; certificates prove
-//! themselves, and what is fetched is known by its hash. A statement that forms
-//! a certificate holds nothing but what the certificate says.
+//! Chained HotStuff's generic message (§5) is split into a proposal, a vote and a certificate. Timeouts follow DiemBFT
+//! (DiemBFT v4, "Pacemaker"). Senders sign their votes, proposals and timeouts. Certificates carry their own
+//! signatures, and hashes authenticate fetched data. A statement in a certificate covers only data that the certificate
+//! carries.
 
 use std::sync::Arc;
 
@@ -27,15 +26,15 @@ pub enum Message {
     Vote(Vote),
     /// A quorum's votes: to the leader of the next view, and to a node that lags behind.
     Certificate(Arc<QuorumCertificate>),
-    /// A view has brought nothing in time: to all.
+    /// Broadcast when a view makes no progress in time.
     Timeout(Box<Timeout>),
     /// A quorum's timeouts, to a node that lags behind.
     TimeoutCertificate(Arc<TimeoutCertificate>),
     /// Asks for a certified block and its ancestors.
     Fetch(Fetch),
-    /// What was asked for: the block first, then its parent, and so on.
+    /// The requested block, followed by its ancestors.
     Blocks(Vec<Arc<Block>>),
-    /// What its sender's state is after so many batches.
+    /// The sender's signed checkpoint.
     Checkpoint(Box<SignedCheckpoint>),
     /// The proof of a checkpoint, to a node that needs blocks from before it.
     Stable(Box<StableCheckpoint>),
@@ -45,20 +44,19 @@ pub enum Message {
     Chunk(Chunk),
     /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
-    /// What was said in a later epoch than the first ([`epoch`]); an instance never sees it.
+    /// A message of an epoch after the first ([`epoch`]). An instance never sees this wrapper.
     Later {
         /// Which epoch.
         epoch: u64,
-        /// What.
+        /// The wrapped message.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// What is said about epochs; an instance never sees it.
+    /// A message about epochs. An instance never sees it.
     Epoch(Box<epoch::Message>),
 }
 
-/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: a decoder reads
-/// them and does so in bounded depth.
+/// A message inside an epoch wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {
@@ -107,9 +105,9 @@ impl Message {
 pub struct Proposal {
     /// The block.
     pub block: Arc<Block>,
-    /// Why the view before has no certificate, where it has none.
+    /// The timeout certificate of the previous view, if that view has no quorum certificate.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
-    /// Of the leader, over view and hash.
+    /// The leader's signature over view and hash.
     pub signature: Signature,
 }
 
@@ -120,7 +118,7 @@ pub struct Vote {
     pub view: Term,
     /// Which block.
     pub block: Hash256,
-    /// Of the voter, over both.
+    /// The voter's signature over view and hash.
     pub signature: Signature,
 }
 
@@ -131,11 +129,11 @@ pub struct Timeout {
     pub view: Term,
     /// The highest certificate that its sender has.
     pub high: Arc<QuorumCertificate>,
-    /// Why its sender is in that view, where `high` is not of the view before.
+    /// The timeout certificate that brought the sender into this view, if `high` is not of the previous view.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
-    /// Its sender's last vote: a leader that fell silent may have got the others.
+    /// The sender's last vote. It helps to complete a certificate that a silent leader has lost.
     pub vote: Option<Vote>,
-    /// Of the sender, over the view and the view of `high`.
+    /// The sender's signature over the view and the view of `high`.
     pub signature: Signature,
 }
 
@@ -155,7 +153,7 @@ pub struct TimeoutCertificate {
 pub struct Fetch {
     /// The first one.
     pub block: Hash256,
-    /// Those of higher views than this.
+    /// Only blocks of views above this one.
     pub above: Term,
 }
 
@@ -164,18 +162,18 @@ pub struct Fetch {
 pub struct SignedCheckpoint {
     /// The state.
     pub checkpoint: Checkpoint,
-    /// Of the sender.
+    /// The sender's signature.
     pub signature: Signature,
 }
 
 impl QuorumCertificate {
-    /// That of the first block of all, which needs no votes.
+    /// The certificate of the genesis block. It needs no votes.
     #[must_use]
     pub fn genesis() -> Self {
         Self::default()
     }
 
-    /// That of the block before all others of an instance, which needs no votes either.
+    /// The certificate of an instance's genesis block. It needs no votes either.
     #[must_use]
     pub fn before(block: Hash256) -> Self {
         Self { block, ..Self::default() }
@@ -190,7 +188,7 @@ impl QuorumCertificate {
 }
 
 impl TimeoutCertificate {
-    /// The highest certificate that its signers have told of.
+    /// The view of the highest certificate that its signers reported.
     #[must_use]
     pub fn highest(&self) -> Term {
         self.highs.iter().copied().max().unwrap_or_default()
@@ -202,7 +200,7 @@ impl TimeoutCertificate {
         named.map_or(Term::MAX, |(_, high)| *high)
     }
 
-    /// Whether enough voters are named, and nobody claims a certificate of that view or a later one.
+    /// Whether a quorum has signed, and every signer reports a certificate of an earlier view.
     pub(super) fn is_well_formed(&self, quorum: &Byzantine, distinct: bool) -> bool {
         is_possible(self.view)
             && self.highs.len() == self.certificate.signatures().len()

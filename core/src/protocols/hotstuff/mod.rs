@@ -4,25 +4,24 @@
 //! Consensus with Linearity and Responsiveness", PODC '19, §4–§6), with the
 //! timeout certificates of DiemBFT v4 as its pacemaker.
 //!
-//! Time is divided into *views*, each with one *leader*, in turn. It proposes a *block* that follows the highest
-//! certified one; replicas vote to it, and the votes of a quorum are a *certificate*, which the leader of the next view
-//! needs for its own block. A certificate of a block is thus the second phase of its parent and the third of its
-//! grandparent: a block is *committed* once it, its child and its grandchild are certified in three consecutive views.
-//! If a view makes no progress, *timeouts* from a quorum end it.
+//! Time is divided into *views*, and the *leader* rotates with each view. The leader proposes a *block* that extends
+//! the highest certified block. Replicas send it their votes. A quorum of votes forms a *certificate*, which the next
+//! leader needs for its own block. A block's certificate is thus also the second phase of its parent and the third of
+//! its grandparent. A block is *committed* once it, its child and its grandchild are certified in three consecutive
+//! views. If a view makes no progress, *timeouts* from a quorum end it.
 //!
 //! Without faults a decision takes 2(n−1)+1 messages: the proposal, the votes to
 //! the leader of their own view, the certificate to the next leader. A timeout
 //! carries its sender's highest certificate and its last vote, so that the next
 //! live leader completes a certificate that a silent one would have lost.
 //!
-//! Where this implementation makes a choice that the papers leave open:
-//! * a block's parent is what its certificate certifies; there are no dummy
-//!   blocks, and *consecutive* is said of views;
-//! * every message that names a later view brings its proof, so that nobody is
-//!   led into a view by a claim, and one message is enough to catch up;
-//! * blocks without requests leave no entry, and are proposed only while one with
-//!   requests is not known to be committed: an idle cluster is quiet;
-//! * what a vote, a proposal or a timeout promises is durable before it leaves.
+//! Choices that the papers leave open:
+//! * A block's certificate defines its parent. There are no dummy blocks, and *consecutive* refers to views.
+//! * Every message that names a later view carries a proof of that view. A bare claim moves no replica, and one message
+//!   is enough to catch up.
+//! * Empty blocks produce no entry. Leaders propose them only while a block with requests is not known to be committed,
+//!   so an idle cluster is quiet.
+//! * A replica stores the promise of a vote, proposal or timeout before it sends the message.
 //!
 //! Voters change from one instance to the next ([`epoch`](crate::replica::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
@@ -232,7 +231,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only what clients have signed is ordered.
             Input::Propose(_) => refuse_unsigned(&input, out),
-            // Nobody can prove alone that its state is the newest: a read that must be goes through the log.
+            // One replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
                 for request in requests {
                     if request.how == ReadHow::Stale {
@@ -297,7 +296,7 @@ impl<R: Rules> HotStuff<R> {
         &self.kernel.log
     }
 
-    /// The blocks of its tree, in no order that means anything.
+    /// The blocks of its tree, in no particular order.
     #[must_use]
     pub fn blocks(&self) -> Vec<Arc<Block>> {
         self.tree.iter().cloned().collect()

@@ -4,10 +4,9 @@
 //! view. It also does so after f+1 timeouts from others. Timeouts from a quorum form a certificate, which starts the
 //! next view. A replica repeats its timeout until the view ends.
 //!
-//! Each timeout carries the highest certificate and the last vote of its sender.
-//! The next leader extends the highest certificate that a quorum has; and where
-//! a leader got a quorum to vote and fell silent, it completes the certificate
-//! that was lost (trap: with one silent leader of four nothing ever commits).
+//! Each timeout carries its sender's highest certificate and last vote. The next leader extends the highest certificate
+//! that a quorum reports. If a leader collected a quorum of votes and fell silent, the next leader rebuilds the lost
+//! certificate (trap: with one silent leader of four nothing ever commits).
 //!
 //! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can cause
 //! (trap 35). The timer runs only while work is pending, and only a quorum can restart it.
@@ -36,7 +35,7 @@ pub(super) struct Pacemaker {
     pub(super) timer: Option<Timer>,
     /// Views that were given up since the last commit.
     pub(super) failures: u32,
-    /// How often the current view was given up again: nobody joins, so there is time.
+    /// How often the replica has repeated its timeout in this view. Each repeat lengthens the timer.
     repeats: u32,
     /// The newest timeout of each voter.
     timeouts: LiteMap<NodeId, Timeout>,

@@ -1,9 +1,8 @@
 //! What does a leader propose, and what does a replica do with it?
 //!
-//! The leader of a view proposes once it can prove the view, with the highest
-//! certificate that it has (§5, "createLeaf"), and only while something is
-//! wanted: requests that wait, or blocks with requests that not everybody knows
-//! to be committed. An idle cluster is quiet.
+//! A leader proposes once it can prove its view, and extends its highest certificate (§5, "createLeaf"). It proposes
+//! only while requests are pending, or while a block with requests is not known to all replicas as committed. An idle
+//! cluster is quiet.
 
 use std::sync::Arc;
 
@@ -48,7 +47,7 @@ impl<R: Rules> HotStuff<R> {
             _ if self.high.view.next() == view => None,
             Some(proof) if proof.view.next() == view && self.high.view >= proof.highest() => Some(Arc::clone(proof)),
             _ if !self.on(Rule::HotStuffTimeoutCertificates) => None,
-            // The certificate that others have told of is on its way.
+            // The certificate that peers reported has not arrived yet.
             Some(_) | None => return,
         };
         let Some(signer) = self.kernel.signer.clone() else { return };

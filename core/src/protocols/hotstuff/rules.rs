@@ -21,7 +21,7 @@ crate::rules::rules! {
     54 HotStuffLogTime = "hotstuff.log-time", Safety;
     /// A timeout carries its sender's last vote, so that a certificate survives its leader. Liveness.
     55 HotStuffVotesInTimeouts = "hotstuff.votes-in-timeouts", Liveness;
-    /// A quorum's timeouts lead everybody into the next view (DiemBFT v4, "Pacemaker"). Liveness.
+    /// A quorum of timeouts moves all replicas to the next view (DiemBFT v4, "Pacemaker"). Liveness.
     56 HotStuffTimeoutCertificates = "hotstuff.timeout-certificates", Liveness;
     /// View timers are capped, and short again after a commit. Liveness.
     57 HotStuffTimerIsCapped = "hotstuff.timer-is-capped", Liveness;

@@ -1,13 +1,12 @@
 //! May this replica vote?
 //!
-//! HotStuff's safety rules (§4, Algorithm 1 "safeNode"; §5, Algorithm 3), pure:
-//! what was promised, a block and the tree go in, and a refusal comes out, or
-//! none. A replica votes once a view, in rising views, and for a block that
-//! follows the one that it is locked on, or whose certificate is of a later view
-//! than its lock: then a quorum has seen no commit of what it is locked on.
+//! HotStuff's safety rules (§4, Algorithm 1 "safeNode"; §5, Algorithm 3) are pure functions. They take the replica's
+//! promises, a block and the tree, and may return a refusal. A replica votes once per view, in rising views. The block
+//! must extend the locked block, or carry a certificate of a later view than the lock. Such a certificate shows that a
+//! quorum has seen no commit of the locked block.
 //!
-//! Deviation: a timeout counts as a vote in its view (DiemBFT v4, "Safety"), so that
-//! a node that has given a view up does not vote in it later.
+//! Deviation: a timeout counts as a vote in its view (DiemBFT v4, "Safety"). A replica never votes in a view after it
+//! has timed out there.
 
 use serde::{Deserialize, Serialize};
 

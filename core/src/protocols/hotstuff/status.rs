@@ -13,7 +13,7 @@ use crate::types::Term;
 /// A status names the blocks of so many views.
 const RECENT: u64 = 16;
 
-/// What a replica knows, apart from what all protocols tell.
+/// The HotStuff-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
     /// Its view.
@@ -26,7 +26,7 @@ pub struct Replica {
     pub voted: Term,
     /// The blocks of its tree of the last views, by view.
     pub blocks: Vec<BlockStatus>,
-    /// Whom the cluster has convicted of lies, as far as it has applied that.
+    /// The convictions that the replica has applied.
     #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
@@ -49,7 +49,7 @@ pub struct BlockStatus {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// What it does in its view.
+    /// The replica's role in its view.
     #[must_use]
     pub fn role(&self) -> Role {
         match (self.store_lost || !self.quorum.is_voter(self.kernel.id), self.leads(self.view)) {
@@ -59,7 +59,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Its view among those of all instances: what is later is higher.
+    /// Its view as a term that rises across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         self.term_of(self.view)

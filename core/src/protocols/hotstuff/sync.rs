@@ -124,12 +124,12 @@ impl<R: Rules> HotStuff<R> {
         out.send(fetching.asked, Message::Fetch(Fetch { block: fetching.missing, above }), None);
     }
 
-    /// Asks the next one where nobody has answered in time.
+    /// Asks the next peer if the current one has not answered in time.
     pub(super) fn retry_fetch(&mut self, now: Now, out: &mut Effects) {
         let late = |fetching: &&Fetching| now.mono >= fetching.deadline;
         let Some(fetching) = self.sync.fetching.as_ref().filter(late) else { return };
         let asked = self.next_peer(fetching.asked);
-        // A later one takes its place: of a block that lost, nobody may have a copy any more.
+        // Prefer a later target: all peers may have dropped a block of an abandoned branch.
         if self.sync.next.is_some() || fetching.target.view <= self.high.view {
             self.sync.fetching = None;
             return self.fetch_next(now, asked, out);
@@ -196,8 +196,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// The state is another one: what was fetched may follow it now. What is from before it is not wanted any more: it
-    /// would never meet the tree again, and nobody has what comes before it (found by an exploration with liars).
+    /// Resumes the fetch after the state was replaced; the fetched blocks may connect now. Drops blocks from before the
+    /// new state: they can never connect, and no peer has their ancestors (found by an exploration with liars).
     pub(super) fn resume_fetch(&mut self, now: Now, out: &mut Effects) {
         let (committed, root) = (self.committed.view, self.root.view);
         let Some(fetching) = &mut self.sync.fetching else { return };

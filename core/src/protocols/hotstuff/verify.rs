@@ -13,7 +13,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// Nothing has to hold of what is ignored whatever it proves: nobody verifies it for a liar.
+    /// Lists the signatures to verify. An ignored message lists none, so a liar cannot waste verification time with it.
     pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         if self.refuses(from, message).is_some() || (self.is_over() && message.is_of_views()) {
             return;
@@ -90,7 +90,7 @@ impl<R: Rules> HotStuff<R> {
         certificate.view <= self.committed.view.min(self.high.view)
     }
 
-    /// Whether anybody looks at this vote: its view has no certificate yet.
+    /// Whether this vote is still useful: its view has no certificate yet.
     pub(super) fn wants_vote(&self, vote: &Vote) -> bool {
         vote.view > self.high.view
     }
@@ -107,7 +107,7 @@ impl<R: Rules> HotStuff<R> {
         match message {
             Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
             Message::Vote(vote) => self.on_vote(now, from, vote, out),
-            // Nobody has verified it.
+            // Its signatures were not verified.
             Message::Certificate(certificate) if self.is_settled(&certificate) => {}
             Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
             Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
@@ -124,7 +124,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Why this message is ignored, whatever its signatures are worth. What is refused once is refused for ever.
+    /// The reason to ignore this message, regardless of its signatures. A refusal is permanent.
     fn refuses(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
         let gives_state = matches!(message, Message::Chunk(_)) && self.gives_root(from);
         if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
@@ -196,7 +196,7 @@ impl<R: Rules> HotStuff<R> {
         batch.is_well_formed() && (alone || small)
     }
 
-    /// Whether these prove that the view before `view` is over, so that everybody may be in `view`.
+    /// Whether the certificates prove that the view before `view` has ended.
     fn proves(&self, view: Term, high: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
         match entered_by {
             _ if !self.on(Rule::HotStuffTimeoutCertificates) => true,
@@ -205,8 +205,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether a leader follows a certificate as high as the highest that others have told of (DiemBFT v4, "safe
-    /// to extend").
+    /// Whether `justify` is at least as high as every certificate that the timeouts report (DiemBFT v4, "safe to
+    /// extend").
     fn may_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
         let told = entered_by.map_or(Term(0), |proof| proof.highest());
         justify.view >= told || !self.on(Rule::HotStuffTimeoutCertificates)

@@ -1,10 +1,8 @@
 //! Votes and quorum certificates.
 //!
-//! A voter votes to the leader of the vote's own view (trap: votes that go to
-//! the next leader are lost with it). A node that has a quorum's votes for one block
-//! has its certificate; the leader sends it to the next one. Only the newest
-//! vote of each voter is kept: that bounds the memory, and nobody needs an older
-//! one.
+//! A replica sends its vote to the leader of the vote's own view (trap: votes that go to the next leader are lost with
+//! it). A quorum of votes for one block forms its certificate, which the leader sends to the next leader. A replica
+//! keeps only the newest vote of each voter. That bounds the memory, and older votes are of no use.
 
 use std::sync::Arc;
 
@@ -58,7 +56,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Counts a verified vote, whatever its recipient.
+    /// Counts a verified vote, even one addressed to another replica.
     pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, in_timeout: bool, out: &mut Effects) {
         let newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
         if !newer || !self.wants_vote(&vote) {
@@ -139,9 +137,9 @@ impl<R: Rules> HotStuff<R> {
         true
     }
 
-    /// A certificate came by itself, or what it asked for is here. One that is lower than the highest may commit too, if
-    /// it is of another branch: where an instance has ended nobody goes on behind the end, and others may have gone on
-    /// beside it (found by an exploration with liars).
+    /// Handles a certificate that arrived alone, or whose block has arrived. A certificate below the highest can still
+    /// commit if it is on another branch. No replica continues past the end of an instance, but some may have extended
+    /// a competing branch (found by an exploration with liars).
     pub(super) fn on_certificate(
         &mut self,
         now: Now,

@@ -4,13 +4,13 @@
 //! Evidence from this era raises the threat level to *critical* and stops the two rounds. PBFT then decides the
 //! conviction. The level stays critical until it does.
 //!
-//! **Evidence of an older era** comes late: from one that slept, or from a liar that
-//! shows its own lie to bring the others back into a threat. It ends no rounds;
-//! they order it themselves, for what they commit is proven too.
+//! **Evidence of an older era** comes from a lagging replica, or from a liar that reveals its own lie to raise the
+//! threat level again. It does not stop the two rounds. They order it themselves, because their commits have
+//! certificates too.
 //!
-//! **Who is convicted** never leads the rounds from the next era on. The state
-//! machine holds the list, so a replica that takes a state gets it as well. A
-//! convicted replica keeps its vote, and its signs of lies count no more.
+//! **A convicted replica** never leads the two rounds from the next era on. The state machine holds the list of
+//! convictions, so a state transfer includes it. A convicted replica keeps its vote, but its invalid messages no longer
+//! raise the threat level.
 
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Passes evidence on and asks for its decision, where it is time and anybody decides.
+    /// Broadcasts the evidence that is due, and requests a conviction if the current phase can decide one.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
         let said = self.accuser.due(now.mono, self.signer.as_deref(), out);
         if said.is_empty() {
@@ -122,8 +122,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// A replica is convicted: the level is *critical*, and from the next return on it never leads. What is known from
-    /// an older era is no new threat.
+    /// Records a conviction. The level becomes *critical*, and the node never leads after the next return. A conviction
+    /// known from an older era is no new threat.
     pub fn convict(&mut self, now: Now, node: NodeId, out: &mut Effects) {
         let known = self.convicted.iter().find(|(_, known)| *known == node).map(|(era, _)| *era);
         if self.place_of(node).is_none() || known.is_some_and(|era| era < self.era) {

@@ -1,14 +1,13 @@
 //! Which settings does the hybrid take?
 //!
-//! Those of PBFT hold in both phases: batches, windows, times and limits mean
-//! the same. Each phase signs in a domain of its own: three instances in a row
-//! make an *era*, two rounds, the opening and PBFT, and count on in the next.
+//! PBFT's settings apply to both protocols: batches, windows, times and limits mean the same. Each phase signs in its
+//! own domain. Three consecutive instances form an *era*: the two rounds, the opening and PBFT. Instance numbers
+//! continue in the next era.
 //!
-//! **Eras and epochs.** In a domain the configuration is the epoch, and the instance
-//! is that of the era. Eras count on over epochs and are never used twice: an
-//! epoch begins with the era after the one in which the epoch before it ended,
-//! and which that was is in the term of the state that it begins with. So
-//! terms, which have the instance in their upper half, rise over both.
+//! **Eras and epochs.** A domain's configuration is the epoch, and its instance follows from the era. Era numbers
+//! continue across epochs and never repeat. An epoch starts with the era after the one in which the previous epoch
+//! ended; the term of its initial state names that era. The upper half of a term holds the instance, so terms rise
+//! across both.
 
 use std::sync::Arc;
 

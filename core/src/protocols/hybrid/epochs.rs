@@ -1,9 +1,8 @@
 //! The hybrid's interface to [`Epochs`](crate::replica::epoch::Epochs).
 //!
-//! Voters change in the two rounds alone: there an epoch ends at the first change
-//! that is executed (`rounds/change`), also where that is the conclusion of a
-//! history that was stopped; then PBFT does not begin. Evidence that one has lied in
-//! these rounds goes along, and so do convictions; signs of lies are forgotten.
+//! Voters change only in the two rounds. An epoch ends at the first executed change (`rounds/change`). This also holds
+//! while a replica concludes a stopped history, and then PBFT does not start. Convictions and evidence from these
+//! rounds carry over to the next epoch. Counts of invalid messages do not.
 //!
 //! **Changes wait under threat.** A leader at *medium* or above proposes none. During PBFT, replicas hold changes back
 //! until the two rounds resume. A change that a liar orders in PBFT has no effect.

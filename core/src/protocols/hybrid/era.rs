@@ -9,8 +9,8 @@
 //! the old era and executes nothing after its end. A replica answers a message of an older era with the proof of the
 //! current one. The upper half of an entry's term holds the instance, so terms keep rising.
 //!
-//! Signs are forgotten with the era: the threat monitor starts anew, so nothing
-//! that was seen before the return ends the new rounds. Convictions stay.
+//! The threat monitor restarts with each era, so signs from before the return cannot stop the new rounds. Convictions
+//! remain.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ impl<R: Rules> Hybrid<R> {
     /// A message of an era that has not begun here.
     pub(super) fn on_later(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
         match message {
-            // Only an epoch's first era begins with a state that nobody in the epoch has signed, and none comes before it.
+            // Only an epoch's first era starts from a state that its voters have not signed, and no era precedes it.
             Message::Rounds(rounds::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
                 self.look_ahead(now, Ahead { era, from, stable: Arc::new(*stable) });
             }

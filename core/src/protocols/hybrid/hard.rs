@@ -13,28 +13,28 @@ use crate::replica::epoch;
 use crate::storage::Hard;
 use crate::types::{NodeId, Sequence};
 
-/// All that a replica must not forget apart from its log; in a write, what has changed of it.
+/// A replica's durable state apart from its log. A write holds only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// How often it has returned to the two rounds.
     pub era: u64,
-    /// Of the two rounds.
+    /// The hard state of the two rounds.
     pub rounds: Option<Box<rounds::HardState>>,
-    /// Of the instance that decides what PBFT begins with.
+    /// The hard state of the opening, the instance that decides PBFT's start history.
     pub opening: Option<Box<pbft::HardState>>,
     /// That decision, with its proof.
     pub opened: Option<Arc<pbft::Committed>>,
     /// Whether PBFT has begun here.
     pub begun: bool,
-    /// Whether it began without all of its beginning, and waits for a state.
+    /// Whether PBFT started without its full start history and waits for a state transfer.
     pub held: bool,
-    /// Of PBFT.
+    /// The hard state of PBFT.
     pub bft: Option<Box<pbft::HardState>>,
-    /// Where PBFT has ended: written with the execution of that place.
+    /// The sequence number at which PBFT ended. The write that executes it also stores this.
     pub ended: Option<Sequence>,
     /// Who was convicted, and in which era.
     pub convicted: Vec<(u64, NodeId)>,
-    /// Which epoch this is. The rest is of that epoch, but for the number of the era, which counts on over all of them.
+    /// The current epoch. All other fields belong to it, except the era number, which continues across epochs.
     pub epoch: epoch::HardState,
 }
 

@@ -1,13 +1,13 @@
 //! The start history of the next protocol.
 //!
-//! A replica that stops an instance reports its state ([`Stop`]): its stable checkpoint and its highest prepare
-//! certificate. From a quorum of such statements every replica computes the same history by one pure function,
-//! [`begin`]: the highest certificate, by term and then by sequence number. A quorum named each committed batch before
-//! any of its members stopped, so an honest one among any other quorum shows that certificate or a higher one, which
-//! continues it. The tail that no certificate covers is dropped; clients ask for it again.
+//! A replica that stops an instance reports its stable checkpoint and its highest prepare certificate ([`Stop`]). Every
+//! replica computes the same history from a quorum of these statements. The pure function [`begin`] picks the highest
+//! certificate, by term and then by sequence number. A quorum named each committed batch before its members stopped.
+//! Any other quorum therefore has an honest replica that shows this certificate, or a higher one that extends it. The
+//! uncertified tail is dropped, and clients retry.
 //!
-//! Different quorums may lead to different histories, all of which hold what is
-//! committed: which quorum counts is for the new protocol to decide first.
+//! Different quorums may yield different histories, but each contains every committed batch. The new protocol first
+//! decides which quorum counts.
 
 use std::sync::Arc;
 
@@ -19,16 +19,16 @@ use crate::quorum::Byzantine;
 pub use crate::replica::signed::hybrid::stop_statement;
 use crate::types::{NodeId, Sequence};
 
-/// A replica acknowledges nothing more in an instance, and says what it holds.
+/// A stop statement: the replica acknowledges nothing more in this instance, and reports its certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stop {
-    /// Who.
+    /// The signer.
     pub replica: NodeId,
     /// Its stable checkpoint; `None` where it has none of this instance.
     pub stable: Option<Arc<Stable>>,
     /// Its highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
-    /// Of `replica`.
+    /// The signature of `replica`.
     pub signature: Signature,
 }
 
@@ -46,7 +46,7 @@ impl Stop {
         self.stable.as_ref().map_or(Default::default(), |stable| (stable.proof.checkpoint.sequence, stable.chain))
     }
 
-    /// What has to be verified before it is believed, alone or in a set.
+    /// Lists the signatures to verify, whether the statement comes alone or in a set.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let (by, statement) = (Identity::Node(self.replica), self.statement(domain));
         claims.push(Claim { by, statement, signature: self.signature });
@@ -58,7 +58,8 @@ impl Stop {
         }
     }
 
-    /// Whether an honest replica may say it, signatures apart. `root`: what the epoch begins with, in its first era.
+    /// Whether an honest replica could send it, ignoring signatures. `root` is the epoch's initial state, in its first
+    /// era.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine, root: Option<&Stable>) -> bool {
         quorum.is_voter(self.replica)
@@ -67,10 +68,10 @@ impl Stop {
     }
 }
 
-/// What a set of stop statements leads to.
+/// The start history that follows from a set of stop statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beginning {
-    /// The highest proven state: a node that lacks the links before it takes that.
+    /// The highest stable checkpoint. A node that lacks the links before it fetches this state.
     pub stable: Option<Arc<Stable>>,
     /// The highest certificate: the history that the next protocol goes on from. `None` where nothing was prepared.
     pub prepared: Option<Arc<Prepared>>,
@@ -84,7 +85,7 @@ impl Beginning {
     }
 }
 
-/// Whether these are a quorum's, each replica's once and in order, signatures apart.
+/// Whether the statements come from a quorum, one per replica and in order. Does not verify signatures.
 #[must_use]
 pub fn is_enough(stops: &[Arc<Stop>], quorum: &Byzantine, root: Option<&Stable>) -> bool {
     stops.len() <= quorum.voters().len()

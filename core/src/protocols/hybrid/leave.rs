@@ -9,13 +9,12 @@
 //! **The position.** PBFT ends at k, the sequence number of the first such request. All honest replicas agree on k and
 //! execute nothing after it. Pending requests move to the two rounds.
 //!
-//! **With what.** At k each replica makes its state, whatever the checkpoint interval,
-//! and signs it as a checkpoint of the *next two rounds*, the chain hash made of
-//! the checkpoint itself; and never as one of PBFT, or a replica that takes the
-//! state from that would not know that it is the last. A quorum's words are at once the proof that PBFT has
-//! ended and the stable checkpoint that the rounds begin with: a node that sees them
-//! needs nothing of any instance before (`era`). That PBFT has ended is written
-//! with the execution of k, before anything follows from it.
+//! **The state.** Each replica snapshots its state at k, regardless of the checkpoint interval. It signs the state as a
+//! checkpoint of the *next two rounds*, with a chain hash derived from that checkpoint. It never signs it as a PBFT
+//! checkpoint, because a replica that installed one would not know that it is the last. A quorum of these signatures
+//! proves that PBFT has ended, and is also the first stable checkpoint of the rounds. A node that has it needs nothing
+//! from earlier instances (`era`). The write that executes k also records the end of PBFT, before the replica acts on
+//! it.
 
 use std::sync::Arc;
 
@@ -34,19 +33,20 @@ use crate::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request}
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, RequestNumber};
 
-/// Words of calm replicas in a bundle, whatever they prove.
+/// Decodes the calm statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<(NodeId, Signature)>> {
     let [proposal] = bundle.proposals() else { return None };
     let asks = is_of_a_node(bundle) && !decided::is_marked(&proposal.payload);
     asks.then(|| postcard::from_bytes(&proposal.payload).ok())?
 }
 
-/// Whether a replica asks in it, and no client.
+/// Whether the bundle comes from a replica and not from a client.
 pub(super) fn is_of_a_node(bundle: &Bundle) -> bool {
     request::is_node(bundle.client())
 }
 
-/// Whether the value ends PBFT: it holds words of a quorum. Their signatures are verified before it is accepted.
+/// Whether the value ends PBFT: it holds calm statements of a quorum. Replicas verify the signatures before they accept
+/// the value.
 fn ends(value: &Value, quorum: &Byzantine) -> bool {
     let is_enough = |words: Vec<(NodeId, Signature)>| {
         words.is_sorted_by(|a, b| a.0 < b.0) && quorum.is_quorum(words.iter().map(|(voter, _)| *voter))
@@ -54,13 +54,13 @@ fn ends(value: &Value, quorum: &Byzantine) -> bool {
     value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
 }
 
-/// The same, where one voter's word is enough; for the laboratory alone.
+/// The laboratory's broken variant, in which one voter's statement is enough.
 fn ends_on_one_word(value: &Value, quorum: &Byzantine) -> bool {
     let is_enough = |words: Vec<(NodeId, Signature)>| words.iter().any(|(voter, _)| quorum.is_voter(*voter));
     value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
 }
 
-/// What the words claim.
+/// Lists the signatures of calm statements for verification.
 pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<Claim>) {
     let statement = calm(domain);
     let of = |(by, signature): &(NodeId, Signature)| Claim {
@@ -71,7 +71,7 @@ pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mu
     claims.extend(words.iter().map(of));
 }
 
-/// The checkpoint that an era's rounds begin with, with the hash that their chain begins with.
+/// The first checkpoint of an era's rounds, with the initial chain hash.
 #[must_use]
 pub fn root(checkpoint: Checkpoint, domain: &Domain) -> Sealed {
     Sealed { checkpoint, chain: Hash256::of(checkpoint.statement(domain).bytes()) }
@@ -82,7 +82,7 @@ impl<R: Rules> Hybrid<R> {
         if self.on(Rule::HybridLeaveOnWordsOfQuorum) { ends } else { ends_on_one_word }
     }
 
-    /// Does in PBFT what leads back to the rounds.
+    /// Advances the return from PBFT to the two rounds.
     pub(super) fn look_for_return(&mut self, now: Now, out: &mut Effects) {
         self.watch_calm(now, out);
         self.say_root(out);
@@ -90,7 +90,7 @@ impl<R: Rules> Hybrid<R> {
         self.take_next(now, out);
     }
 
-    /// When this replica will have been calm for long enough; `None` where that is no question.
+    /// When this replica's dwell time ends. `None` if it is not waiting for that.
     pub(super) fn calm_at(&self) -> Option<Mono> {
         let has_ended = self.bft.as_ref()?.ended().is_some();
         let has_said = self.calm.get(self.place_of(self.id)?).is_some_and(Option::is_some);
@@ -116,7 +116,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Tells who is calm, as far as it has heard.
+    /// Broadcasts the calm statements that this replica holds.
     pub(super) fn say_calm(&self, out: &mut Effects) {
         let known = self.quorum.voters().iter().zip(&self.calm);
         let list: Vec<(NodeId, Signature)> = known.filter_map(|(voter, said)| Some((*voter, (*said)?))).collect();
@@ -133,7 +133,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Asks for the end, as a client, with the words of a quorum.
+    /// Submits a quorum of calm statements as a request to end PBFT.
     pub(super) fn ask_to_leave(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.signer.clone() else { return };
         if self.bft.as_ref().is_none_or(|bft| bft.ended().is_some()) {
@@ -152,7 +152,7 @@ impl<R: Rules> Hybrid<R> {
         self.step_bft(now, Input::Requests(vec![Arc::new(bundle)]), out);
     }
 
-    /// PBFT has ended here: with this state.
+    /// Signs and broadcasts the final state once PBFT has ended here.
     fn say_root(&mut self, out: &mut Effects) {
         let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
         let Some((checkpoint, _)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
@@ -170,7 +170,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// A replica's first word counts; a node that says more displaces nobody's.
+    /// Records a replica's signed final state. Only its first counts, so it cannot displace another replica's.
     pub(super) fn on_root(&mut self, now: Now, from: NodeId, said: (Sealed, Signature)) {
         let is_sound = said.0 == root(said.0.checkpoint, &self.config.domain(self.era + 1, 0, Family::Hybrid));
         match self.place_of(from) {
@@ -179,7 +179,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// A quorum says the same of the end: the next era begins with it.
+    /// Looks for a quorum that has signed the same final state. The next era starts from it.
     fn count_roots(&mut self, now: Now) {
         let voters = self.quorum.voters();
         let known = || voters.iter().zip(&self.roots).filter_map(|(voter, said)| Some((*voter, (*said)?)));
@@ -197,7 +197,7 @@ impl<R: Rules> Hybrid<R> {
         self.look_ahead(now, Ahead { era: self.era + 1, from, stable });
     }
 
-    /// The next era has begun, and this replica has the state: it goes on at once.
+    /// Enters the next era at once if it is proven and this replica has its state.
     fn take_next(&mut self, now: Now, out: &mut Effects) {
         let Some((checkpoint, snapshot)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
         let of_own = |next: &&Ahead| next.era == self.era + 1 && next.stable.proof.checkpoint == checkpoint;

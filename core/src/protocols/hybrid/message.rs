@@ -19,7 +19,7 @@ use crate::types::NodeId;
 /// The kind of an alarm, among the statements of the two rounds.
 const ALARM: u8 = 5;
 
-/// What a replica signs whose threat level is *high* or above.
+/// The statement that a replica signs at threat level *high* or above.
 #[must_use]
 pub fn alarm(domain: &Domain) -> Statement {
     Statement::new(domain, ALARM)
@@ -34,16 +34,16 @@ pub(super) fn calm(domain: &Domain) -> Statement {
     Statement::new(domain, CALM)
 }
 
-/// How far a replica is.
+/// A replica's phase within its era.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// Two rounds.
     #[default]
     Rounds,
-    /// It has stopped, and waits for the decision on what PBFT begins with.
+    /// The replica has stopped and waits for the opening to decide the start history.
     Stopped,
-    /// That is decided; it fetches what it lacks of it.
+    /// The start history is decided. The replica fetches the links that it lacks.
     Opened,
     /// PBFT.
     Bft,
@@ -52,41 +52,41 @@ pub enum Phase {
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Of the two rounds.
+    /// A message of the two rounds.
     Rounds(rounds::Message),
-    /// Of the instance that decides what PBFT begins with.
+    /// A message of the opening, the instance that decides PBFT's start history.
     Opening(pbft::Message),
-    /// Of PBFT.
+    /// A message of PBFT.
     Bft(pbft::Message),
-    /// Threat levels of these are *high* or above: f+1 end the two rounds, no matter which peer passes them on.
+    /// Alarms of replicas at threat level *high* or above. f+1 alarms end the two rounds. Any peer may forward them.
     Alarms(Vec<(NodeId, Signature)>),
     /// A replica has stopped.
     Stop(Arc<Stop>),
-    /// The decision on what PBFT begins with, with its proof.
+    /// The opening's decision, with its proof.
     Opened(Box<pbft::Committed>),
     /// The sender's phase. A peer in a later phase helps it catch up.
     #[serde(rename = "Where")]
     InPhase(Phase),
-    /// These have been calm for the dwell time: a quorum ends PBFT, no matter which peer passes them on.
+    /// Statements of replicas that have been calm for the dwell time. A quorum ends PBFT. Any peer may forward them.
     Calm(Vec<(NodeId, Signature)>),
-    /// PBFT has ended at the sender with this state: the two rounds go on from what a quorum says. Signed as a
-    /// checkpoint of theirs.
+    /// The sender's final PBFT state, signed as a checkpoint of the next two rounds. They start from the state that a
+    /// quorum signs.
     Root(Box<(Sealed, Signature)>),
     /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
-    /// What is said in an era after the first.
+    /// A message of an era after the first.
     Later {
-        /// Which.
+        /// The era.
         era: u64,
-        /// Not a message of this kind again.
+        /// The wrapped message. Wrappers of this kind do not nest.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// What is said in an epoch after the first, in one of its eras. For [`epoch`], as the next.
+    /// A message of an epoch after the first, in one of its eras. [`epoch`] handles this variant and the next.
     InEpoch {
-        /// Which.
+        /// The epoch.
         epoch: u64,
-        /// What; not a message of this kind again.
+        /// The wrapped message. Wrappers of this kind do not nest.
         #[serde(with = "in_era")]
         message: Box<Message>,
     },
@@ -96,8 +96,7 @@ pub enum Message {
 
 in_epochs!(Message::InEpoch, HardState);
 
-/// The same, of an era that is said elsewhere. Bytes with one era within another are no message: a decoder reads them
-/// and does so in bounded depth.
+/// A message inside an era wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {
@@ -118,7 +117,7 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
     Flat::deserialize(deserializer).map(Box::new)
 }
 
-/// What is said in a later epoch travels as its era and a message of that.
+/// Encodes a message of a later epoch as its era and a message of that era.
 mod in_era {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

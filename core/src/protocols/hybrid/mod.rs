@@ -208,7 +208,7 @@ impl<R: Rules> Hybrid<R> {
         DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: Base::NONE, snapshot: None }
     }
 
-    /// Takes one input and writes down what follows from it: [`Protocol::step`](protocol::Protocol::step).
+    /// Handles one input and records its effects: [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         if self.signer.is_none() {
             return self.step_silently(input, out);
@@ -297,8 +297,7 @@ impl<R: Rules> Hybrid<R> {
         Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.ask_at, Mono::min))
     }
 
-    /// A sign of a lie. One that is convicted, or has no vote, threatens nobody any more: it could keep PBFT going for
-    /// ever.
+    /// Counts a sign of a lie. Ignores convicted nodes and non-voters, which could otherwise keep PBFT running forever.
     fn suspect(&mut self, from: NodeId, now: Now) {
         if self.place_of(from).is_some() && !self.convicted.iter().any(|(_, node)| *node == from) {
             self.monitor.suspect(from, now.mono);
@@ -311,7 +310,7 @@ impl<R: Rules> Hybrid<R> {
         self.monitor.level(now.mono)
     }
 
-    /// How far it is.
+    /// Its current phase.
     #[must_use]
     pub fn phase(&self) -> Phase {
         match (&self.bft, &self.opened) {
@@ -322,7 +321,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// The instance that it is in: three in a row are two rounds, the opening and PBFT, and so on after each return.
+    /// Its current instance. Each era has three: the two rounds, the opening and PBFT.
     #[must_use]
     pub fn instance(&self) -> u64 {
         let phase = match self.phase() {

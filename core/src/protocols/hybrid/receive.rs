@@ -46,8 +46,8 @@ impl<R: Rules> Hybrid<R> {
             Message::Opening(message) if self.is_admissible(&message) => {
                 self.step_opening(now, Input::Receive { from, message }, out);
             }
-            // What no honest replica of that instance says is a sign. That more than one place is used is none: its
-            // primary goes on to the next request before anybody can tell it that the first one was all.
+            // A message that no honest replica would send is a sign of a lie. Using a second sequence number is not:
+            // the primary may propose the next request before it learns that the first one ended the instance.
             Message::Opening(message) if self.is_of_statements(&message) => {}
             Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
             // For `Epochs`.

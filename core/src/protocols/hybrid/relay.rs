@@ -28,7 +28,8 @@ pub(super) struct Tickets {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
-    /// The hybrid's number and the part's own, of writes on their way; the hybrid's own writes are nobody's.
+    /// Pending writes of the parts: the hybrid's ticket number, the part, and the part's ticket number. The hybrid's
+    /// own writes are not listed.
     outstanding: VecDeque<(u64, Part, u64)>,
 }
 
@@ -51,7 +52,7 @@ impl Tickets {
         self.outstanding.clear();
     }
 
-    /// The write to wait for before anybody may rely on what was written so far; `None` where all of it is durable.
+    /// The ticket whose completion makes all writes so far durable. `None` if they already are.
     pub(super) fn promise(&self) -> Option<Ticket> {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }

@@ -29,7 +29,7 @@ crate::rules::rules! {
     84 HybridLeaveEndsInstance = "hybrid.leave-ends-instance", Safety;
     /// The two rounds go on from a state that a quorum has signed.
     85 HybridReturnFromProven = "hybrid.returns-from-proven-state", Safety;
-    /// PBFT ends on the words of a quorum that it is calm, and not on one liar's. Liveness.
+    /// PBFT ends on calm statements from a quorum, not from a single liar. Liveness.
     86 HybridLeaveOnWordsOfQuorum = "hybrid.leave-on-words-of-quorum", Liveness;
     /// The dwell time before a return doubles with each switch. Liveness.
     87 HybridDwellDoubles = "hybrid.dwell-doubles", Liveness;

@@ -1,10 +1,9 @@
 //! A replica's observable status.
 //!
-//! A projection, without influence: its phase, how threatened it feels, what
-//! leads it on to the next phase, and what the protocol of the phase shows.
+//! The status is read-only. It shows the phase, the threat level, the progress towards the next phase, and the status
+//! of the phase's protocol.
 //!
-//! Terms rise over the phases, by instance first: those of the two rounds, those
-//! of the instance that decides what PBFT begins with, those of PBFT.
+//! Terms rise across phases, ordered by instance first: the two rounds, the opening, then PBFT.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +19,11 @@ use crate::types::{NodeId, Term};
 /// A replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// How far it is.
+    /// Its phase.
     pub phase: Phase,
     /// Its threat level.
     pub threat: Level,
-    /// Signs of lies that came on the channel of each peer and are not forgotten yet.
+    /// The current count of signs of lies for each peer.
     #[serde(default)]
     pub signs: Vec<(NodeId, u64)>,
     /// The replicas whose alarms it has received.
@@ -35,7 +34,7 @@ pub struct Replica {
     pub rounds: Option<rounds::Replica>,
     /// PBFT, once it has begun.
     pub bft: Option<pbft::Replica>,
-    /// Whom the cluster has convicted of lies, as far as it has applied that.
+    /// The convictions that the replica has applied.
     #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
@@ -52,7 +51,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// What it does. Nobody leads between the two rounds and PBFT.
+    /// The replica's role. There is no leader between the two rounds and PBFT.
     #[must_use]
     pub fn role(&self) -> Role {
         match &self.bft {
@@ -78,7 +77,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// What is shown of it.
+    /// The replica's observable status.
     #[must_use]
     pub fn replica(&self) -> Replica {
         Replica {

@@ -35,7 +35,7 @@ pub(super) fn statements(value: &pbft::Value, quorum: &Byzantine, root: Option<&
     is_enough(&stops, quorum, root).then_some(stops)
 }
 
-/// The statements in a bundle, whatever they prove.
+/// Decodes the stop statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
     let [proposal] = bundle.proposals() else { return None };
     (request::is_node(proposal.client) && !decided::is_marked(&proposal.payload))
@@ -291,7 +291,7 @@ impl<R: Rules> Hybrid<R> {
         !self.on(Rule::HybridOpeningHoldsStatements) || (place == Sequence(1) && self.is_of_statements(message))
     }
 
-    /// Whether what a message of the opening instance orders is stop statements of a quorum, wherever it stands.
+    /// Whether a message of the opening orders only quorums of stop statements, at any sequence number.
     pub(super) fn is_of_statements(&self, message: &pbft::Message) -> bool {
         let (quorum, root) = (&self.quorum, self.rounds.epoch_root());
         if let pbft::Message::Requests(relayed) = message {

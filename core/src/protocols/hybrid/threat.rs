@@ -4,11 +4,9 @@
 //! over the window, so occasional corruption does not add up. The worst peer determines the level. A conviction makes
 //! it *critical*. Consecutive terms without progress make it *high*.
 //!
-//! The way back is for the calm: a replica is calm once its level was below
-//! *high* for the dwell time, counted from when the level falls by the clock and
-//! not from when a node looks. The dwell time doubles with each switch, so that
-//! a liar that waits for the return gets fewer and fewer of them, up to a cap, so
-//! that the way back is never closed.
+//! A replica is *calm* once its level has stayed below *high* for the dwell time, and the return needs calm replicas.
+//! The time counts from the moment the level decays, not from when the replica checks it. The dwell time doubles with
+//! each switch, so a liar that attacks after each return causes ever fewer switches. A cap keeps the return possible.
 //!
 //! These signs are never evidence. The monitor uses only integers and the replica's monotonic clock.
 
@@ -16,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Mono, NodeId, Span};
 
-/// How bad it looks.
+/// A replica's threat level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
@@ -27,7 +25,7 @@ pub enum Level {
     Low,
     /// Three to five: no changes of members any more.
     Medium,
-    /// Six and more, or nobody leads: time for BFT.
+    /// Six or more signs, or consecutive terms without progress: switch to PBFT.
     High,
     /// A node has lied: it is proven.
     Critical,
@@ -57,11 +55,11 @@ impl Level {
     }
 }
 
-/// How long it is remembered.
+/// The timing of the threat monitor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
-    /// A tenth of it after each sign one is forgotten; a conviction, and terms without a result, after all of it.
+    /// A peer's count drops by one after each tenth of this span. Convictions and fruitless terms count for all of it.
     pub window: Span,
     /// How long the level has to be below *high* before the first return; twice as long after each further switch.
     pub dwell: Span,
@@ -125,7 +123,7 @@ impl Monitor {
         Self { settings, counts: Vec::new(), convicted: None, fruitless: None }
     }
 
-    /// A signature did not hold on this authenticated peer's channel, or what it said has no sense.
+    /// Counts a forged signature or a malformed message from this authenticated peer.
     pub fn suspect(&mut self, peer: NodeId, now: Mono) {
         let settings = self.settings;
         match self.counts.iter_mut().find(|count| count.peer == peer) {
@@ -162,8 +160,7 @@ impl Monitor {
         count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).signs))
     }
 
-    /// From when on the level is below *high* where no more signs come; `None` where it never was that high, as far
-    /// as is remembered.
+    /// When the level falls below *high* if no more signs arrive. `None` if the monitor remembers no level that high.
     #[must_use]
     pub fn calm_from(&self) -> Option<Mono> {
         let (window, leak) = (self.settings.window, self.settings.leak());

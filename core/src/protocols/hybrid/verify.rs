@@ -1,9 +1,8 @@
 //! The signatures that the executor must verify.
 //!
-//! Each message in the domain of the instance that it names, also where that is
-//! of another era than the replica's own; and in what replicas ask for like
-//! clients the words that it rests on. Nothing is looked into before its
-//! signatures hold, so what a batch means is alike at all who accept it.
+//! Each message is verified in the domain of the instance that it names, even if that is in another era. A replica's
+//! request also lists the signed statements in its payload. Replicas inspect a batch only after its signatures are
+//! verified, so all that accept it interpret it alike.
 
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use crate::rules::Rules;
 use crate::types::NodeId;
 
 impl<R: Rules> Hybrid<R> {
-    /// What has to hold before a message is handed in: [`Protocol::claims`](crate::protocol::Protocol::claims).
+    /// Lists the signatures to verify in a message: [`Protocol::claims`](crate::protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         match message {
             Message::Later { era, message } => self.claims_in(*era, from, message, claims),
@@ -49,7 +48,7 @@ impl<R: Rules> Hybrid<R> {
             }
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
-            // One within another is handed in by nobody: it is a sign.
+            // A nested wrapper never reaches a protocol. It counts as a sign of a lie.
             Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
         }
     }
@@ -63,14 +62,14 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Those of the words on which a replica asks for the end of PBFT.
+    /// Lists the signatures of the calm statements in a request to end PBFT.
     fn words(&self, era: u64, bundle: &Bundle, claims: &mut Vec<Claim>) {
         if let Some(words) = leave::decode(bundle) {
             leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);
         }
     }
 
-    /// What has to hold before requests are handed in.
+    /// Lists the signatures to verify in a bundle of requests.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
         bundle.claims(self.config.settings.bft.cluster, claims);
         self.words(self.era, bundle, claims);

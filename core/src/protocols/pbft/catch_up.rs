@@ -1,8 +1,8 @@
 //! How does a replica get what it has missed?
 //!
-//! A waiting replica reports its progress ([`StatusReport`]), now and then; its peers answer with exactly what is
-//! missing there: the new view, view changes, pre-prepares, their own prepares and commits, committed batches with
-//! proof, the proof of a checkpoint, and where that is all that is left, the state. PBFT's own library does the same
+//! A waiting replica periodically reports its progress ([`StatusReport`]). Its peers answer with exactly what it lacks:
+//! the new view, view changes, pre-prepares, their own prepares and commits, committed batches with proof, or a
+//! checkpoint certificate. If only the state is left, the replica fetches that. PBFT's own library does the same
 //! (Castro's thesis §5.2). Answers carry their own proofs, so any peer may send them.
 //!
 //! A replica answers each peer at most twice in a retransmission interval, with a bounded number of messages. An idle
@@ -27,7 +27,7 @@ const RELAYED_AGAIN: usize = 16;
 /// After so many rounds without any progress requests that wait are to be ordered anew.
 const ANEW_AFTER: u64 = 3;
 
-/// Up to so many voters everybody answers; in larger clusters they take turns.
+/// With up to this many voters, every peer answers. In larger clusters they take turns.
 const ALL_ANSWER: usize = 7;
 
 impl<R: Rules> Pbft<R> {

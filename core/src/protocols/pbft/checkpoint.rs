@@ -1,15 +1,12 @@
 //! Checkpoints and garbage collection.
 //!
-//! PBFT §4.3. After each so many sequence numbers a replica hashes its state and
-//! signs the hash. With a quorum of the same words the checkpoint is *stable*:
-//! everything before it is dropped, and the snapshot takes its place in the
-//! store. The window of usable numbers, (h, h+L], moves with the stable
-//! checkpoint. The snapshot holds the sessions with the results that clients
-//! were told (trap 30).
+//! PBFT §4.3. After a fixed number of sequence numbers, a replica hashes its state and signs the hash. A quorum of
+//! matching signatures makes the checkpoint *stable*. The replica then replaces everything before it with the snapshot.
+//! The window of usable numbers, (h, h+L], moves with the stable checkpoint. The snapshot includes the sessions and the
+//! results that clients received (trap 30).
 //!
-//! Where the paper leaves a choice: the state of a checkpoint is the executor's
-//! snapshot, one at a time; committed batches of one interval before the stable
-//! checkpoint stay in memory for replicas that are a little slow.
+//! Choices that the paper leaves open: a checkpoint's state is the executor's snapshot, taken one at a time. The
+//! committed batches of one interval before the stable checkpoint stay in memory for slightly slow replicas.
 
 use std::sync::Arc;
 

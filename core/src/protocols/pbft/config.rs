@@ -167,7 +167,7 @@ impl<R: Rules> Config<R> {
 /// Settings that cannot work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Nobody could order anything.
+    /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// The list is not sorted, or names a voter twice.

@@ -1,14 +1,12 @@
 //! Execution of committed batches.
 //!
-//! Batches are executed in order of their numbers (PBFT §4.2): their entries
-//! follow the log, are applied once they are durable, and each request is
-//! answered under this replica's signature; the client believes f+1 that agree.
-//! A batch whose number has no gap before it is *executed* here as soon as its
-//! entries are in the log. All honest replicas have the same entries: the term
-//! is the view in which the batch was proposed first.
+//! Replicas execute batches in sequence order (PBFT §4.2). A batch without a gap before it counts as *executed* once
+//! its entries are in the log. The replica applies the entries once they are durable, and signs a reply for each
+//! request. The client accepts f+1 matching replies. All honest replicas have the same entries, because an entry's term
+//! is the view in which its batch was first proposed.
 //!
-//! Application stops at each checkpoint until the executor was asked for the
-//! state there (§4.3). Read `checkpoint` next.
+//! Application pauses at each checkpoint until the replica has asked the executor for a snapshot (§4.3). Read
+//! `checkpoint` next.
 
 use std::sync::Arc;
 

@@ -58,7 +58,7 @@ impl HardSlot {
         }
     }
 
-    /// Bodies that nothing names any more go.
+    /// Drops the bodies that the slot no longer refers to.
     pub fn drop_unused(&mut self) {
         let accepted = self.accepted.map(|(subject, _)| subject.hash);
         let prepared = self.prepared.as_ref().map(|prepared| prepared.subject.hash);
@@ -68,12 +68,12 @@ impl HardSlot {
     }
 }
 
-/// All that a replica must not forget apart from its log; in a write, what has changed of it.
+/// A replica's durable state apart from its log. A write holds only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// Its view.
     pub view: Term,
-    /// Whether it waits for that view's beginning: it takes part in no earlier one any more.
+    /// Whether it waits for that view to start. It takes no part in earlier views.
     pub changing: bool,
     /// The last sequence number whose entries are in the log.
     pub executed: Sequence,

@@ -14,7 +14,7 @@ use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, Sequence};
 
-/// Whether a value ends the instance: alike at all honest replicas.
+/// Decides whether a value ends the instance. All honest replicas must reach the same result.
 pub type Ending = fn(&Value, &Byzantine) -> bool;
 
 impl<R: Rules> Pbft<R> {
@@ -50,7 +50,7 @@ impl<R: Rules> Pbft<R> {
         self.stable.as_ref()
     }
 
-    /// Such values end the instance. `ended`: where one did, after a restart.
+    /// Sets which values end the instance. After a restart, `ended` is where one already did.
     pub fn ends_with(&mut self, ending: Ending, ended: Option<Sequence>) {
         (self.ending, self.ended) = (Some(ending), ended);
     }
@@ -88,7 +88,7 @@ impl<R: Rules> Pbft<R> {
         Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
-    /// The requests that wait, executed nowhere as far as this replica knows.
+    /// The pending requests that this replica does not know to be executed.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.kernel.pool.waiting()
     }

@@ -1,10 +1,8 @@
 //! What do replicas say to each other, and what of it do they sign?
 //!
-//! The messages of PBFT §4.2–§4.4. Each is signed by its sender (BFT-PK),
-//! so that it proves something also inside of another message. What is signed
-//! of a batch is the hash of its [`Value`]; bodies travel with the pre-prepare
-//! and on request. Questions and their answers promise nothing and are not
-//! signed: what they carry is.
+//! The messages of PBFT §4.2–§4.4. The sender signs each (BFT-PK), so it also serves as proof inside another message. A
+//! signature covers a batch by the hash of its [`Value`]. Bodies travel with the pre-prepare and on request. Catch-up
+//! requests and replies promise nothing and are unsigned, but the statements in them are signed.
 //!
 //! Read `view_change` for what a new view must say.
 
@@ -25,23 +23,23 @@ use crate::types::{NodeId, Sequence, Term};
 pub struct PrePrepare {
     /// In this view.
     pub view: Term,
-    /// Here.
+    /// The sequence number.
     pub sequence: Sequence,
-    /// What.
+    /// The value.
     pub value: Arc<Value>,
-    /// Of the view's primary.
+    /// The signature of the view's primary.
     pub signature: Signature,
 }
 
 impl PrePrepare {
-    /// What it says.
+    /// The subject that the primary signs.
     #[must_use]
     pub fn subject(&self) -> Subject {
         Subject { view: self.view, sequence: self.sequence, hash: self.value.hash() }
     }
 }
 
-/// A prepare or a commit (§4.2): which of them, says the message.
+/// A prepare or a commit (§4.2). The message variant tells which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// What it is about.
@@ -101,7 +99,7 @@ pub struct StatusReport {
 pub struct Stable {
     /// The proof.
     pub proof: Arc<StableCheckpoint>,
-    /// Whether what the receiver needs next is not here any more: it should fetch the state.
+    /// Whether the sender has pruned what the receiver needs next. The receiver should then fetch the state.
     pub gone: bool,
 }
 
@@ -110,8 +108,8 @@ pub struct Stable {
 pub struct Relayed {
     /// As they came.
     pub bundles: Vec<Arc<Bundle>>,
-    /// They wait in vain: they should be ordered even where they were executed, for the backup does not know that.
-    /// Sessions execute them once.
+    /// The backup still waits for these requests. The primary should order them even if it has executed them, because
+    /// the backup does not know that. Sessions execute them only once.
     pub anew: bool,
 }
 
@@ -132,12 +130,12 @@ pub enum Message {
     ViewChange(Arc<ViewChange>),
     /// §4.4.
     NewView(Arc<NewView>),
-    /// Asks for whatever is missing.
+    /// Reports the sender's progress, so that peers send what it lacks.
     #[serde(rename = "Standing")]
     StatusReport(Box<StatusReport>),
-    /// Answers it.
+    /// Answers a status report with a committed value.
     Committed(Box<Committed>),
-    /// Answers it.
+    /// Answers a status report with a checkpoint certificate.
     Stable(Box<Stable>),
     /// Asks for the bodies of these values.
     FetchValues(Vec<(Sequence, Hash256)>),
@@ -149,11 +147,12 @@ pub enum Message {
     Chunk(Box<Chunk>),
     /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
-    /// Of a later epoch than the first; nothing is within that again. For [`epoch`](crate::replica::epoch), as the next.
+    /// A message of an epoch after the first. Wrappers do not nest. [`epoch`](crate::replica::epoch) handles this
+    /// variant and the next.
     Later {
-        /// Which.
+        /// The epoch.
         epoch: u64,
-        /// What.
+        /// The wrapped message.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
@@ -161,8 +160,7 @@ pub enum Message {
     Epoch(Box<epoch::Message>),
 }
 
-/// The same, of an epoch that is said elsewhere. Bytes with one epoch within another are no message: a decoder reads
-/// them and does so in bounded depth.
+/// A message inside an epoch wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
 enum Flat {
@@ -212,7 +210,7 @@ impl Message {
         }
     }
 
-    /// What has to be verified before it is handed in.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<Claim>) {
         let mut said = |by: NodeId, statement: Statement, signature: Signature| {
             claims.push(Claim { by: Identity::Node(by), statement, signature });

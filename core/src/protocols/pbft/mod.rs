@@ -9,17 +9,15 @@
 //! next view with proofs of every batch that may have been committed (§4.4). Checkpoints that a quorum has signed let
 //! them discard old messages (§4.3).
 //!
-//! Where this implementation makes a choice that the paper leaves open:
-//! * what a replica says is durable before it is said: the paper has replicas
-//!   that never forget, ours restart;
-//! * a sequence number orders a [`Value`]: a batch, and the view in which it was
-//!   proposed first, which is the term of its entries at all replicas;
-//! * pre-prepares are accepted in the order of their numbers, because the log
-//!   time of each is judged by the one before it;
-//! * batches that are committed travel with their proof to a node that missed them,
-//!   and a state that a quorum has proven to a node that fell far behind;
-//! * no reads beside the log: f+1 slow replicas and f liars can agree on a stale
-//!   answer (§5.1.3 needs a quorum; it is left out).
+//! Choices that the paper leaves open:
+//! * A replica stores each statement before it sends it. The paper's replicas never forget, but ours restart.
+//! * A sequence number orders a [`Value`]: a batch and the view in which it was first proposed. That view is the term
+//!   of its entries at all replicas.
+//! * Replicas accept pre-prepares in sequence order, because they check each log time against the previous one.
+//! * A node that missed committed batches receives them with their proof. A node far behind receives a state that a
+//!   quorum has signed.
+//! * No reads bypass the log: f+1 slow replicas and f liars can agree on a stale answer (§5.1.3 needs a quorum; it is
+//!   left out).
 //!
 //! Left out: change of members within an instance ([`epoch`](crate::replica::epoch) runs one after the other), and MACs (§5).
 //!
@@ -104,7 +102,7 @@ pub struct Pbft<R: Rules = AllOn> {
     own_commits: VecDeque<(Ticket, Vote)>,
     timers: Timers,
     progress: timers::Progress,
-    /// Who asked where it stands, and who asked for bodies, and when.
+    /// Rate limits for each peer's status reports and requests for bodies.
     answered: Pace,
     bodies: Pace,
     accuser: Accuser,
@@ -185,7 +183,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
-            // Snapshots are of checkpoints; members stay; nobody hands over what views decide.
+            // PBFT snapshots only at checkpoints, has fixed members, and changes its primary only by view change.
             Input::TakeSnapshot
             | Input::Reconfigure(_)
             | Input::Projected { .. }
@@ -214,7 +212,7 @@ impl<R: Rules> Protocol for Pbft<R> {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Who it is.
+    /// The replica's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.kernel.id
@@ -226,7 +224,7 @@ impl<R: Rules> Pbft<R> {
         self.view
     }
 
-    /// Its view among those of all instances: what is later is higher.
+    /// Its view as a term that rises across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         self.view.in_instance(self.kernel.domain.instance)
@@ -250,7 +248,7 @@ impl<R: Rules> Pbft<R> {
         self.quorum.in_turn(self.view)
     }
 
-    /// How much it holds of others' words: slots, view changes, words for checkpoints.
+    /// How many slots, view changes and checkpoint votes it holds.
     #[cfg(test)]
     fn held(&self) -> (usize, usize, usize) {
         (self.slots.len(), self.view_changes.len(), self.snapshots.votes.len())

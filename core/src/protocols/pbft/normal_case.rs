@@ -5,10 +5,9 @@
 //! other batch can then be prepared at that number in this view. The replica broadcasts a commit. With commits of a
 //! quorum the batch is *committed*: every later view will find it. Batches are executed in order.
 //!
-//! Where the paper leaves a choice: pre-prepares are accepted in the order of
-//! their numbers, because each log time is judged by the one before it; a
-//! replica whose batch is committed still says its part in a later view, for
-//! those who lack it.
+//! Choices that the paper leaves open: replicas accept pre-prepares in sequence order, because they check each log time
+//! against the previous one. A replica that has committed a batch still votes for it in a later view, to help replicas
+//! that lack it.
 //!
 //! Messages can overtake each other. A replica buffers those for a later view or the next window, one for each voter
 //! and number. An honest primary may see a checkpoint first and must not lose its view for that (trap 27). Meanwhile
@@ -268,8 +267,8 @@ impl<R: Rules> Pbft<R> {
         self.broadcast(&Message::Commit(vote), after, out);
     }
 
-    /// A replica's own commit counts once the proof is durable that it speaks of, as it does with everybody else: one
-    /// that executed first and forgot the proof in a crash could help a new view to order something else there.
+    /// Counts this replica's own commits once their prepare certificates are durable, as for any replica. Otherwise it
+    /// could execute, lose the certificate in a crash, and help a new view order another value there.
     pub(super) fn count_own_commits(&mut self, out: &mut Effects) {
         let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
         while let Some((_, vote)) =
@@ -350,8 +349,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// `prepared(m, v, n, i)` (§4.2): the pre-prepare with its body, and prepares that match it, of a quorum together.
-    /// The primary has prepared by its pre-prepare, and whatever else it says is not counted a second time.
+    /// `prepared(m, v, n, i)` (§4.2): the pre-prepare with its body and matching prepares, together from a quorum. The
+    /// pre-prepare counts as the primary's prepare, and the primary never counts twice.
     fn newly_prepared(&self, sequence: Sequence) -> Option<Prepared> {
         let slot = self.slots.get(sequence)?;
         let subject = slot.accepted_in(self.view).filter(|_| !self.changing && !slot.is_prepared_in(self.view))?;

@@ -1,7 +1,6 @@
 //! What does a replica of PBFT write besides its log? Shared with others: [`crate::replica::persist`].
 //!
-//! A message that promises something waits for the newest write of its replica:
-//! its own is among them.
+//! A message that makes a promise waits for the replica's newest write, which ensures that the promise is durable.
 
 use std::sync::Arc;
 

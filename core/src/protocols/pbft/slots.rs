@@ -1,9 +1,8 @@
 //! The state of each sequence number in the window.
 //!
-//! One slot for each, in a row. Votes are kept one a voter and kind, the one of
-//! the highest view: a voter that floods displaces its own words alone, so the
-//! window bounds the memory (trap: messages of far views). Read `normal_case`
-//! for what is done with them.
+//! Each sequence number has one slot. A slot keeps one vote per voter and kind, that of the highest view. A flooding
+//! voter displaces only its own votes, so the window bounds the memory (trap: messages of far views). Read
+//! `normal_case` for how the votes are used.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ pub(super) struct SlotVote {
 }
 
 impl Votes {
-    /// Takes a vote. Returns whether it is news: a voter's first word for a view counts.
+    /// Adds a vote and returns whether it is new. Only a voter's first vote in a view counts.
     pub(super) fn take(&mut self, place: usize, voters: usize, subject: &Subject, signature: Signature) -> bool {
         if self.0.is_empty() {
             self.0.resize(voters, None);
@@ -46,7 +45,7 @@ impl Votes {
         said.filter(move |(_, said)| said.view == view)
     }
 
-    /// Whether anybody has said anything.
+    /// Whether no vote has arrived.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -1,8 +1,7 @@
 //! A replica's observable status.
 //!
-//! A projection, without influence. [`Replica`] goes with
-//! [`Status`](crate::protocol::Status) and shows what lanes need: who has
-//! said what of each sequence number.
+//! The status is read-only. [`Replica`] extends [`Status`](crate::protocol::Status) with what the lanes show: which
+//! replica has voted for each sequence number.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,15 +27,15 @@ pub enum Phase {
 /// One sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SlotStatus {
-    /// Which.
+    /// The sequence number.
     pub sequence: Sequence,
     /// What is accepted in this view, or committed.
     pub hash: Option<Hash256>,
     /// How many requests it holds, where its body is here.
     pub requests: Option<u64>,
-    /// Who has said that it accepted this, the primary included.
+    /// The replicas that have sent a prepare, and the primary.
     pub prepares: Vec<NodeId>,
-    /// Who has said that it is prepared.
+    /// The replicas that have sent a commit.
     pub commits: Vec<NodeId>,
     /// Whether it is prepared here, in this view.
     pub prepared: bool,
@@ -65,7 +64,7 @@ pub struct Replica {
     pub view_changes: Vec<NodeId>,
     /// What follows the stable checkpoint.
     pub slots: Vec<SlotStatus>,
-    /// Whom the cluster has convicted of lies, as far as it has applied that.
+    /// The convictions that the replica has applied.
     #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
@@ -81,7 +80,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// What it does: the primary leads while its view goes on.
+    /// The replica's role. The primary leads while its view is active.
     #[must_use]
     pub fn role(&self) -> Role {
         match self.kernel.signer {

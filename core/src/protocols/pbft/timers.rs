@@ -5,11 +5,10 @@
 //! *that* request resets it, so a primary that starves one client is replaced (trap 31). While views change the timer
 //! runs once a quorum has asked for the view, so that no replica runs far ahead.
 //!
-//! A primary whose disk hangs is left like one that has crashed: its pre-prepares
-//! wait for it, and so do its clients' requests at the backups.
+//! A primary whose disk hangs is replaced like a crashed one. Its pre-prepares wait for the disk, so requests time out
+//! at the backups.
 //!
-//! A second clock, much faster, asks around for what is missing. Read
-//! `catch_up` for that.
+//! A second, much faster timer polls the peers for missing data. Read `catch_up` for that.
 
 use super::event::{Event, ViewChangeReason};
 use super::{Effects, Pbft};

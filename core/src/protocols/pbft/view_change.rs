@@ -4,10 +4,9 @@
 //! quorum of these reports and proposes the values again. Primary and backups compute the proposals with the same pure
 //! function, [`follows`]. A committed value is prepared at a quorum, so an honest replica in any quorum reports it.
 //!
-//! Where the paper leaves a choice: view changes carry hashes, bodies are asked
-//! for where they are missing; a proof counts where all of its message does, so
-//! one invalid proof makes a view change invalid, and hides no valid one in
-//! another (trap 27).
+//! Choices that the paper leaves open: view changes carry hashes, and replicas fetch missing bodies. A proof counts
+//! only if its whole message is valid. One invalid proof therefore invalidates its view change, but cannot hide a valid
+//! proof in another (trap 27).
 
 use std::sync::Arc;
 
@@ -63,8 +62,8 @@ impl ViewChanges {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Leaves the view: from here on the replica takes part in none before `to` (§4.4). All of it is durable before
-    /// anybody hears of it; a replica that forgot it could take part in both.
+    /// Leaves the view. From now on the replica takes no part in views before `to` (§4.4). It stores this before it
+    /// sends the view change; otherwise it could take part in both views after a restart.
     pub(super) fn begin_view_change(&mut self, now: Now, to: Term, reason: ViewChangeReason, out: &mut Effects) {
         if to > Term::MAX {
             return;

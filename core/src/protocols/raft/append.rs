@@ -1,9 +1,8 @@
 //! Log replication: the follower's side.
 //!
-//! The receiver's part of AppendEntries (Raft paper §5.3, Figure 2). A follower
-//! takes an entry only where the one before it matches, and removes its own only
-//! where they conflict with its leader's; its answer waits for the write that
-//! stores what it took. Read `replication` for the leader's part.
+//! The receiver's part of AppendEntries (Raft paper §5.3, Figure 2). A follower accepts an entry only if the previous
+//! one matches. It removes its own entries only if they conflict with the leader's. It replies once the accepted
+//! entries are durable. Read `replication` for the leader's part.
 
 use std::sync::Arc;
 

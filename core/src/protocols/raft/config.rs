@@ -40,13 +40,13 @@ pub struct Config<R = AllOn> {
     pub rules: R,
     /// When snapshots are made, and how they travel.
     pub snapshots: Snapshots,
-    /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that
-    /// hears a leader gives nobody its vote (§4.2.3). Leases rest on both.
+    /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that hears from
+    /// a leader grants no votes (§4.2.3). Leases depend on both.
     pub check_quorum: bool,
     /// How far the rate of a node's clock may be from true time, in parts per million: the leader's lease is
     /// shortened by it.
     pub drift_bound_ppm: u32,
-    /// Zones in the order in which their nodes are to lead; who is in none comes last. Empty: nobody is preferred.
+    /// Zones in order of preference for leadership. Nodes in no zone come last. Empty means no preference.
     pub leader_zones: Vec<Vec<NodeId>>,
     /// Which zone a node is in, sorted by node. A learner, an observer or an edge in another zone than the leader
     /// is fed by a voter of its own zone, where there is one. Nothing is fed by others where nothing is said.
@@ -199,7 +199,7 @@ fn ms(span: Span) -> String {
 /// Settings that cannot work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Nobody could vote.
+    /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
     /// The list is not sorted, or names a voter twice.
@@ -252,7 +252,7 @@ pub enum ConfigError {
         /// Which node.
         node: NodeId,
     },
-    /// Nobody could lead from there.
+    /// A leader zone has no nodes.
     #[error("leader_zones has a zone without nodes: leave it out")]
     ZoneEmpty,
     /// A limit of zero would stop everything.

@@ -1,16 +1,13 @@
 //! Detection of a leader whose disk hangs.
 //!
-//! Heartbeats need no disk, and commits need that of no single node: a leader
-//! sends before it writes (thesis §10.2.1). But a node applies and answers only
-//! what its own disk has. So a leader whose disk hangs would lead on, and no
-//! client would ever be answered again. No paper speaks of it; here leadership
-//! is tied to a disk that works:
-//! * a leader hands over (thesis §3.10) once commits have gone on without its own
-//!   copy for the longest election timeout and nothing of its own has become
-//!   durable meanwhile. The target is who has most of the log on its disk. Where
-//!   the transfer fails, the leader steps down;
-//! * who has waited for its disk for the shortest election timeout does not
-//!   campaign, and grants no pre-vote: its vote would never leave.
+//! Heartbeats need no disk, and commits do not need the leader's: it sends before it writes (thesis §10.2.1). But a
+//! node applies and answers only entries on its own disk. A leader whose disk hangs would thus keep leading and never
+//! answer a client. No paper covers this case. Here leadership requires a working disk:
+//! * A leader transfers leadership (thesis §3.10) once commits have advanced without its copy for the longest election
+//!   timeout, and none of its writes has completed meanwhile. The target is the voter with the longest durable log. If
+//!   the transfer fails, the leader steps down.
+//! * A node that has waited for its disk for the shortest election timeout does not campaign and grants no pre-vote,
+//!   because it could never send its vote.
 //!
 //! The leader compares its disk with the cluster's commits. Therefore:
 //! - A leader that every quorum needs keeps leading.
@@ -19,8 +16,7 @@
 //!
 //! Time that a manual timeout skips does not count as waiting for the disk.
 //!
-//! Reads by lease end with the transfer or the role, as always; followers keep the
-//! silence that they owe (`lease`).
+//! Lease reads end with the transfer or the role, as usual. Followers keep their vote lease (`lease`).
 
 use core::cmp::Reverse;
 

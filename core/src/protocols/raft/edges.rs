@@ -1,22 +1,18 @@
 //! Replication to edge nodes.
 //!
-//! An *edge* is an observer with a subscription (`core::edge` says what that is).
-//! Its leader feeds it what is committed and leaves out the bodies of other ranges;
-//! it never votes, is never promoted and feeds nobody. Its log matches the others'
-//! by index and term, so that appends, conflicts and reads are those of an
-//! observer.
+//! An *edge* is an observer with a subscription (see `core::edge`). The leader sends it committed entries, without the
+//! bodies of other ranges. An edge never votes, is never promoted and is never a feeder. Its log matches the others by
+//! index and term, so appends, conflicts and reads work as for an observer.
 //!
-//! An edge's store is made for one subscription:
-//! * it begins with a snapshot, the machine's projection at the leader. What came
-//!   before the subscription is in no entry that the edge is fed;
-//! * the snapshot names the subscription, and each append does. A store that was
-//!   made for another one, or for none, takes nothing and says so
-//!   (`raft.edge-starts-anew`); the answer brings a snapshot;
-//! * the projection is made once the configuration that names the edge is committed
-//!   and applied: an edge whose joining is never committed keeps what it had;
-//! * a store with holes never becomes whole again: it takes no whole log and no
-//!   whole snapshot. Who is to vote after that joins under a new name with an empty
-//!   store. So no entry without a body ever is in the log of a voter.
+//! An edge's store belongs to one subscription:
+//! * It starts from a snapshot, the projection of the leader's machine. The entries that the edge receives do not cover
+//!   the time before the subscription.
+//! * The snapshot and each append name the subscription. A store made for another subscription, or for none, rejects
+//!   the append (`raft.edge-starts-anew`). The leader then sends a snapshot.
+//! * The leader makes the projection once the configuration that names the edge is committed and applied. If that never
+//!   commits, the edge keeps its old state.
+//! * A store with holes never becomes complete again: it accepts no full log and no full snapshot. To vote, the node
+//!   must rejoin under a new name with an empty store. A voter's log therefore never has an entry without a body.
 //!
 //! Bounded: one projection is made at a time; other edges ask again.
 //!

@@ -28,8 +28,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if self.config.pre_vote { self.become_pre_candidate(now, out) } else { self.become_candidate(now, false, out) }
     }
 
-    /// A higher term ends whatever the node did in its own (§5.1). Without it, two leaders of different terms
-    /// would go on side by side.
+    /// Adopts a higher term and becomes a follower (§5.1). Otherwise leaders of two terms would run side by side.
     pub(super) fn adopt_term(&mut self, now: Now, term: Term, from: Option<NodeId>, out: &mut Effects) {
         out.note(|| Event::TermAdopted { from: self.hard.current_term, to: term, seen_from: from });
         self.hard.current_term = term;

@@ -5,16 +5,13 @@
 //! send, and it receives the replies. Conflicts, windows and promotion (`raft.promote-caught-up`) therefore work as
 //! without a feeder.
 //!
-//! * A feeder sends committed entries only, and of its own log: it must hold the
-//!   last one of the order, index and term, so that its log equals the leader's up
-//!   to there (`raft.feeder-sends-committed`). Otherwise it sends nothing.
-//! * What is lost on the way is found by the leader's own heartbeats, as everywhere;
-//!   a node that is looked for (`Mode::Probe`) is fed by the leader itself. So an
-//!   order that nobody follows costs a heartbeat, and no feeder can starve a node.
-//! * A feeder is a voter that the leader has heard within the longest election
-//!   timeout and that has been sent what it is to send on. It is chosen anew with
-//!   each heartbeat and with each change of members: one that falls silent, or
-//!   leaves, feeds nobody.
+//! * A feeder sends only committed entries from its own log. It must hold the last requested entry, by index and term,
+//!   so that its log matches the leader's up to there (`raft.feeder-sends-committed`). Otherwise it sends nothing.
+//! * The leader's own heartbeats detect lost entries, and the leader itself serves a node that it probes
+//!   (`Mode::Probe`). An ignored order therefore costs one heartbeat, and no feeder can starve a node.
+//! * A feeder is a voter that the leader has heard from within the longest election timeout, and to which it has sent
+//!   the entries to forward. The leader chooses again at each heartbeat and each membership change, so it drops a
+//!   feeder that falls silent or leaves.
 //!
 //! Left out: snapshots by feeders, and distances within a zone.
 
@@ -115,7 +112,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let append = AppendEntries { entries, ..append.clone() };
         let relayed = Relayed { leader, subscription: *subscription, append };
-        // No promise: the entries are committed, whatever of them is durable here.
+        // No need to wait for the disk: the entries are committed, even if they are not durable here.
         out.send(*to, Message::Relayed(Box::new(relayed)), None);
     }
 

@@ -1,10 +1,8 @@
 //! The work at the end of each step.
 //!
-//! At the end of each step a node looks at everything that the step may have set
-//! off: members, observers, snapshots, reads, the step's write and what may be
-//! applied. An executor that reports what it has done lets the rest follow from
-//! its reports; for one that does everything at once (`Effects::immediate`)
-//! it follows here.
+//! At the end of each step a node checks everything that the step may have triggered: members, observers, snapshots,
+//! reads, the step's write and entries to apply. Normally the executor's reports trigger the remaining work. If the
+//! executor completes everything at once (`Effects::immediate`), that work happens here.
 //!
 //! Read `persist` next.
 
@@ -16,8 +14,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Now, Ticket};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// What every step ends with: whatever follows from what has changed. A look at each is all that the usual step
-    /// needs.
+    /// Ends a step by handling the consequences of its changes. The usual step needs only one check for each.
     #[inline]
     pub(super) fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {

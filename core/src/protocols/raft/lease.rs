@@ -1,20 +1,17 @@
 //! Check-quorum and leases.
 //!
-//! Every append carries the number of the leader's latest *round*, and its
-//! answer brings the number back. Once a quorum has answered a round, the leader
-//! led when that round was sent: no newer leader had been elected by then.
-//! Three things rest on it:
-//! * **check-quorum** (thesis §6.2): a leader that hears from no quorum for the
-//!   longest election timeout steps down, so that clients look for another one;
-//! * **the vote lease** (§4.2.3): a node gives nobody its vote within the
-//!   shortest election timeout of hearing a leader, except in a transfer. It
-//!   outlives a change of term: what was promised is promised;
-//! * **the leader's lease** (§6.4.1): from the *sending* of a round that a
-//!   quorum answered, no other leader can be elected for the shortest election
-//!   timeout, on clocks that keep the configured bound.
+//! Every append carries the number of the leader's latest *round*, and the reply echoes it. Once a quorum has answered
+//! a round, the leader knows that no newer leader had been elected when it sent that round. Three mechanisms depend on
+//! this:
+//! * **Check-quorum** (thesis §6.2): a leader that hears from no quorum for the longest election timeout steps down, so
+//!   that clients look for another one.
+//! * **The vote lease** (§4.2.3): a node grants no vote for the shortest election timeout after it hears from a leader,
+//!   except in a transfer. This promise outlives a change of term.
+//! * **The leader's lease** (§6.4.1): no other leader can be elected for the shortest election timeout after the leader
+//!   *sent* a round that a quorum answered. Clocks must keep the configured bound.
 //!
-//! A restart forgets what the node heard, so a node that may have promised
-//! something is silent for the shortest election timeout after it.
+//! A restart forgets the last contact with a leader. A node that may have made a promise therefore grants no vote for
+//! the shortest election timeout after a restart.
 //!
 //! Left out: leases of followers. Read `reads` next.
 
@@ -92,8 +89,8 @@ impl Rounds {
         self.started
     }
 
-    /// A peer answered an append of this term. It is looked for first where it stands once everybody has answered.
-    /// Returns whether it had not answered this round before.
+    /// Records a peer's reply to an append of this term. `likely` is the peer's position once all peers have replied,
+    /// and is tried first. Returns whether this is the peer's first reply to the round.
     #[inline]
     fn answered(&mut self, node: NodeId, likely: usize, round: u64, now: Mono) -> bool {
         let round = if round <= self.started { round } else { 0 };
@@ -153,7 +150,7 @@ impl Rounds {
     }
 }
 
-/// Until when a node gives nobody its vote, and whom it heard; `None` after a restart.
+/// The end of a node's vote lease, and the leader that it heard from (`None` after a restart).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Silence {
     pub(super) until: Mono,
@@ -161,13 +158,13 @@ pub(super) struct Silence {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// A leader was heard: nobody else gets a vote for the shortest election timeout (thesis §4.2.3).
+    /// Starts the vote lease: the node grants no vote for the shortest election timeout (thesis §4.2.3).
     pub(super) fn promise_silence(&mut self, now: Now, leader: Option<NodeId>) {
         self.silence = Silence { until: now.mono + self.config.election_timeout.0, leader };
     }
 
-    /// Why nobody gets a vote now because of what the node heard. Without it a lease proves nothing, and a node
-    /// that was cut off deposes a healthy leader.
+    /// The refusal, if the vote lease forbids a vote now. Without the vote lease, a leader's lease proves nothing, and
+    /// a node that was partitioned can depose a healthy leader.
     pub(super) fn vote_lease(&self, now: Now) -> Option<Refusal> {
         if !self.config.check_quorum || !self.on(Rule::VoteLease) {
             return None;
@@ -191,7 +188,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.rounds.current()
     }
 
-    /// A peer answered an append of this leader's term. Returns where it stands among those who are fed.
+    /// Records a peer's reply to an append of this leader's term. Returns the peer's position in the progress list.
     pub(super) fn on_contact(&mut self, now: Now, from: NodeId, round: u64) -> Option<usize> {
         let anybody = !self.on(Rule::VotersConfirm);
         let Role::Leader(leader) = &mut self.role else { return None };

@@ -1,11 +1,9 @@
 //! Membership changes.
 //!
-//! Joint consensus after Raft paper §6 and Ongaro's thesis (§4.3). A
-//! configuration acts as soon as it is in a node's log, committed or not
-//! (thesis §4.1): elections and commits on both sides of a change then need the
-//! same half. Every change of voters goes through a joint configuration; once
-//! that is committed the leader appends the one that follows it, and a node that
-//! leads then does, so that no cluster stays joint for ever.
+//! Joint consensus after Raft paper §6 and Ongaro's thesis (§4.3). A configuration takes effect as soon as it is in a
+//! node's log, committed or not (thesis §4.1). Elections and commits on both sides of a change then need overlapping
+//! majorities. Every change of voters goes through a joint configuration. Once that commits, the current leader appends
+//! the final configuration, so no cluster stays joint forever.
 //!
 //! A removed leader keeps leading until its removal is committed, without counting itself (thesis §4.2.2). Removed
 //! nodes receive entries until then, so that they learn of it.
@@ -73,7 +71,7 @@ impl Members {
         self.history.len() < before
     }
 
-    /// What stands before a committed configuration acts never again; snapshots need it back to `needed`.
+    /// Retires the configurations before the latest committed one. Keeps them back to `needed` for snapshots.
     pub(super) fn committed(&mut self, commit: LogIndex, needed: LogIndex) {
         let old = self.history.iter().take_while(|(index, _)| *index <= commit).count();
         self.settled.extend(self.history.drain(..old.saturating_sub(1)));
@@ -87,7 +85,7 @@ impl Members {
         self.history.iter().rev().take(2).any(|(_, members)| members.is_voter(node))
     }
 
-    /// Everybody who is fed: all members, and until their removal is committed those who leave. Observers come last.
+    /// The nodes that receive entries: all members, and leaving nodes until their removal commits. Observers come last.
     fn fed(&self) -> impl Iterator<Item = (NodeId, Feed)> + use<> {
         let acting = || self.history.iter().rev().take(2).map(|(_, members)| members);
         let all = crate::few::distinct(acting().flat_map(Membership::members));
@@ -112,9 +110,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         &self.members.current().1
     }
 
-    /// Whether this node runs for election. One whose removal is not known to be committed does (thesis §4.2.2):
-    /// it may be the only one with the entry that removes it, and then nobody else can be elected. Nobody is led by
-    /// a log with holes.
+    /// Whether this node may campaign. A removed node may until it knows that its removal is committed (thesis §4.2.2):
+    /// it may hold the only copy of that entry, and then no other node can win. An edge never campaigns, because its
+    /// log has holes.
     pub(super) fn may_campaign(&self) -> bool {
         if self.subscription.is_some() {
             false
@@ -125,14 +123,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Everybody else who has a vote.
+    /// All other voters.
     pub(super) fn other_voters(&self) -> impl Iterator<Item = NodeId> + use<R, Q> {
         let own = self.id;
         let Membership { voters, outgoing, .. } = self.membership();
         crate::few::distinct(voters.iter().chain(outgoing).copied()).into_iter().filter(move |node| *node != own)
     }
 
-    /// A leader's first idea of everybody whom it feeds.
+    /// A new leader's initial progress for each node that it replicates to.
     pub(super) fn first_progress(&self, next: LogIndex) -> smallvec::SmallVec<[Progress; 4]> {
         let others = self.members.fed().filter(|(node, _)| *node != self.id);
         let edge = |node| self.members.edge(node).cloned().map(Arc::new);
@@ -274,8 +272,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Whether a message may come from `from`. Requests are taken from anybody: a node may hear from a leader or
-    /// candidate before it has the configuration that names it (thesis §4.2.2). Answers count from members only.
+    /// Whether to accept a message from `from`. Any node may send requests, because a leader or candidate may be in a
+    /// configuration that this node lacks (thesis §4.2.2). Only members' replies count.
     pub(super) fn may_say(&self, from: NodeId, message: &Message) -> bool {
         match message {
             Message::PreVote(_)

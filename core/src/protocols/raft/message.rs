@@ -162,7 +162,7 @@ pub struct Relayed {
 pub struct InstallSnapshot {
     /// The leader's term.
     pub term: Term,
-    /// What the snapshot stands for.
+    /// The snapshot's metadata.
     pub meta: SnapshotMeta,
     /// Length of the whole, in bytes.
     pub total: u64,

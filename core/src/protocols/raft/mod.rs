@@ -320,7 +320,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Takes a peer's message: a higher term is adopted first, then the handler runs (Figure 2, "Rules for
-    /// Servers"). A pre-vote speaks of a term that nobody is in yet, so it and its grant change no term.
+    /// Servers"). A pre-vote names a future term, so neither the request nor its grant changes the term.
     fn receive(&mut self, now: Now, from: NodeId, message: &mut Message, out: &mut Effects) {
         // Appends and answers of the current term are nearly all that is said, and all that is looked at below lets
         // them through.

@@ -6,18 +6,16 @@
 //! application (thesis §6.4, "followers can help offload"), or stale and marked
 //! as such; both are the same code as at a follower, in `reads`.
 //!
-//! There may be many of them, and they must not slow the quorum:
-//! * they are in no quorum, no check-quorum and no lease. An answer of an observer
-//!   proves nothing: it may stand on the wrong side of a partition with a deposed
-//!   leader and hear it well (`raft.voters-confirm`);
-//! * they take no part in rounds, so a read costs as many messages as before;
-//! * the leader feeds them committed entries only, so that an append tells what may
-//!   be applied at once, and nothing that they hold is ever taken back;
-//! * an append that is not full waits for the answer to the one before it. Under
-//!   load an observer costs a message a round trip and not a message a commit.
+//! Observers may be many, and they must not slow the quorum:
+//! * They count in no quorum, check-quorum or lease. An observer's reply proves nothing, because it may share a
+//!   partition with a deposed leader (`raft.voters-confirm`).
+//! * They take no part in rounds, so they add no messages to a read.
+//! * The leader sends them only committed entries. They can apply each append at once, and never truncate their log.
+//! * An append that is not full waits for the reply to the previous one. Under load an observer costs one message per
+//!   round trip, not one per commit.
 //!
-//! An observer that leaves is sent the entry that removes it when that is
-//! committed, once: who misses it forgets its silent leader, and serves stale reads.
+//! The leader sends a removed observer the entry that removes it, once, when that entry commits. An observer that
+//! misses it forgets its silent leader and serves stale reads.
 //!
 //! A nearby voter can replicate to a distant observer: see `feeders`.
 
@@ -40,7 +38,8 @@ pub(super) enum Feed {
     Farewell,
 }
 
-/// What a leader keeps of its observers. Their progress stands behind that of all others, which is looked up often.
+/// A leader's state for its observers. They come last in the progress list, because other nodes are looked up more
+/// often.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Observers {
     /// How many are fed before the first of them.
@@ -132,8 +131,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.feed_all_observers(out);
     }
 
-    /// Whose answers prove that this leader leads, where that is not for the voters alone to say; `None` where it
-    /// is. A leader that trusts anybody's answers goes on, and answers reads, without its quorum.
+    /// The quorum of all members that confirms leadership in the broken variant. `None` if only voters confirm. A
+    /// leader that counts any member's replies keeps leading and serving reads without its quorum.
     pub(super) fn anybody_confirms(&self) -> Option<Q> {
         if self.on(Rule::VotersConfirm) {
             return None;

@@ -1,8 +1,8 @@
 //! Tracking of operator requests.
 //!
-//! A change of members that a leader has appended can be lost with its log, like a
-//! client's command (Raft paper §5.3); a transfer of leadership ends with a leader,
-//! who need not be the one that was wanted. The node that was asked says so.
+//! An appended membership change can be lost with the leader's log, like a client's command (Raft paper §5.3). A
+//! leadership transfer can end with a leader other than the target. The node that received the request reports the
+//! outcome.
 
 use super::{Effects, Event, Raft};
 use crate::protocol::{ChangeFate, OperatorAnswer};
@@ -13,7 +13,7 @@ use crate::types::{LogIndex, NodeId, Term};
 /// What a node has accepted and has not seen the end of.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Accepted {
-    /// A change of members: where it stands, and in which term it was appended.
+    /// The index and term of a pending membership change.
     change: Option<(LogIndex, Term)>,
     /// Who is to lead.
     transfer: Option<NodeId>,

@@ -1,10 +1,8 @@
 //! Accounting of pending bytes.
 //!
-//! A leader counts the bytes of entries that wait: at each follower for an
-//! answer, in its own log for the commit. It counts by *run*, the entries of one
-//! message or of one batch of proposals, so that an entry costs one addition on
-//! the way in and nothing on the way out. A run that is answered in part counts
-//! in full until its last entry is: the sum errs on the careful side.
+//! A leader counts the bytes of entries that await each follower's reply, and of those that await the commit. It counts
+//! by *run*: the entries of one message or of one batch of proposals. An entry therefore costs one addition when it
+//! enters and nothing when it leaves. A partly acknowledged run counts in full, so the sum never underestimates.
 
 use std::collections::VecDeque;
 

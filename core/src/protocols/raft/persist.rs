@@ -1,9 +1,8 @@
 //! Tracking of pending and durable writes.
 //!
-//! All that one step writes goes out as one write under one ticket, reserved
-//! when the step first needs it. A confirmed ticket counts only while the log
-//! still holds what it wrote: after a truncation and a new append of the same
-//! index, an old confirmation speaks of an entry that is gone.
+//! Each step issues at most one write, under a ticket that it reserves on first use. A confirmed ticket counts only
+//! while the log still holds what it wrote. After a truncation and a new append at the same index, an old confirmation
+//! refers to an entry that is gone.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -39,7 +38,7 @@ pub(super) struct Persist {
     owed: Option<Base>,
 }
 
-/// What a ticket stands for: the node's term and its last entry when the write began.
+/// A pending write: the node's term and last entry when the write began.
 #[derive(Clone, Copy, Debug)]
 struct Outstanding {
     sequence: u64,
@@ -124,8 +123,7 @@ impl Persist {
         }
     }
 
-    /// The write to wait for before anybody may rely on the hard state and on the log up to `index`;
-    /// `None` where all of it is durable.
+    /// The ticket whose completion makes the hard state and the log up to `index` durable. `None` if they already are.
     pub(super) fn promise(&self, index: LogIndex) -> Option<Ticket> {
         let needed = if index > self.durable { self.issued } else { self.hard };
         (needed > self.completed).then(|| self.ticket(needed))

@@ -1,20 +1,15 @@
 //! Preferred leaders.
 //!
-//! Settings may name zones in the order in which their nodes are to lead
-//! (`leader_zones`): near to clients, or on stronger machines. A leader of a later
-//! zone, or of none, hands leadership to a voter of an earlier one by the transfer
-//! of thesis §3.10. Elections know nothing of zones: a node that can win may win, and
-//! the preference is seen to afterwards.
+//! `leader_zones` lists zones in order of preference for leadership, for example near clients or on stronger machines.
+//! A leader in a later zone, or in none, transfers leadership to a voter in an earlier zone (thesis §3.10). Elections
+//! ignore zones: any eligible node may win, and the transfer follows afterwards.
 //!
-//! A hand-over costs a moment without progress, and the leader its lease where it
-//! fails. So it waits for *calm*: for four of the longest election timeouts in a
-//! row there was, at every heartbeat, a voter of an earlier zone that answers and
-//! has nearly the whole log, and nothing else was going on. Each try starts the
-//! wait anew, and so does each new leader: a node that comes and goes does not
-//! take leadership back and forth faster than that.
+//! A transfer briefly stops progress, and a failed one costs the leader its lease. The leader therefore waits for
+//! *calm*, which lasts four of the longest election timeouts. At every heartbeat in that time, a voter in an earlier
+//! zone must be responsive and nearly caught up, with nothing else in progress. Each attempt and each new leader
+//! restarts the wait, so a flapping node cannot move leadership faster than that.
 //!
-//! It is looked at with each heartbeat, and only where zones are set. Read
-//! `transfer` first.
+//! The leader checks this at each heartbeat, and only if zones are set. Read `transfer` first.
 
 use super::role::Role;
 use super::{Effects, Event, Raft};
@@ -49,7 +44,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.calm_since = now.mono;
         let own = self.zone_of(self.id);
         out.note(|| Event::LeadershipPreferred { to, zone, own, calm });
-        // Nobody waits for an answer; a refusal is noted.
+        // No caller waits for the result. A refusal is reported as an event.
         let _ = self.begin_transfer(now, to, out);
     }
 

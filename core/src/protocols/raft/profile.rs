@@ -1,11 +1,11 @@
 //! Settings for typical networks.
 //!
-//! A profile is a set of settings that fit together; each can be changed by
-//! itself afterwards. The rules of thumb: a heartbeat and its way must be well
-//! below the shortest election timeout, an election (a pre-vote and a vote, there
-//! and back) must fit into one, and the spread of timeouts must be wider than a
-//! message takes, or candidates meet again and again (Raft paper §5.6, §9.3). A
-//! window must hold what arrives while one message goes there and back.
+//! A profile is a consistent set of settings, and each can be overridden. The rules of thumb (Raft paper §5.6, §9.3):
+//! * The heartbeat interval plus the message delay must be well below the shortest election timeout.
+//! * An election (the round trips of a pre-vote and a vote) must fit into one timeout.
+//! * The spread of timeouts must exceed the message delay, or votes split repeatedly.
+//!
+//! A window must hold the entries that arrive during one round trip.
 
 use serde::{Deserialize, Serialize};
 

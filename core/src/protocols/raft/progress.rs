@@ -1,10 +1,8 @@
 //! The leader's view of each follower's progress.
 //!
-//! A leader that does not know where a follower's log agrees with its own
-//! *probes*: one append at a time. Once they agree it *replicates*: appends
-//! leave one after the other without waiting, up to a window in entries and in
-//! bytes. Where it needs what is no longer in the log, it is sent a *snapshot*,
-//! one part at a time.
+//! A leader that does not know where a follower's log matches its own *probes*, with one append at a time. Once the
+//! logs match it *replicates*: it pipelines appends up to a window of entries and bytes. A follower that needs
+//! compacted entries receives a *snapshot*, one part at a time.
 
 use std::sync::Arc;
 
@@ -129,7 +127,8 @@ impl Progress {
         }
     }
 
-    /// Whether all entries up to `last` left and nobody was told otherwise: the usual case, seen at a glance.
+    /// The fast path: whether all entries up to `last` were sent while replicating, and the window is not reported
+    /// full.
     #[inline]
     pub(super) fn is_settled(&self, last: LogIndex) -> bool {
         self.next > last && !self.told_full && matches!(self.mode, Mode::Replicate)

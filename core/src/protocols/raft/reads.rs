@@ -83,7 +83,7 @@ struct Ready {
     how: ReadHow,
 }
 
-/// What any node keeps of reads, whatever its role.
+/// The read state that a node keeps in every role.
 #[derive(Clone, Debug)]
 pub(super) struct Reads {
     incarnation: Incarnation,

@@ -166,7 +166,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// `position` is where the follower stands among those who are fed.
+    /// `position` is the follower's position in the progress list.
     pub(super) fn on_matched(&mut self, follower: NodeId, position: Option<usize>, index: LogIndex, out: &mut Effects) {
         let last_index = self.log.last_index();
         let (commit_index, base) = (self.commit_index, self.log.base().index);

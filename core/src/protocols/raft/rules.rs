@@ -69,7 +69,7 @@ crate::rules::rules! {
     33 LeaseEndsAtTransfer = "raft.lease-ends-at-transfer", Safety;
     /// A leader that hears from no quorum steps down (thesis §6.2). Liveness.
     34 CheckQuorum = "raft.check-quorum", Liveness;
-    /// A node that hears a leader gives nobody its vote (thesis §4.2.3): leases rest on it.
+    /// A node that hears from a leader grants no votes (thesis §4.2.3). Leases depend on this.
     35 VoteLease = "raft.vote-lease", Safety;
     /// A transfer of leadership that takes too long is given up (thesis §3.10). Liveness.
     36 TransferHasDeadline = "raft.transfer-has-deadline", Liveness;

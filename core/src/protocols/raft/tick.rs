@@ -1,13 +1,14 @@
 //! How does log time pass, and how fast?
 //!
-//! Each entry's log time is the leader's wall clock, but never before the entry before it and at most
-//! [`MAX_LOG_TIME_JUMP`] after it: one leader with a wrong clock cannot make everything expire at once. Only entries
-//! expire values, so all replicas expire them at the same index. In an idle cluster, the leader appends a *tick* once
-//! something is due, and when its clock is a whole jump ahead, so that the next command's log time is the leader's wall
-//! clock and no time to live begins in the past. One tick at a time: a leader that cannot commit adds one to its log
-//! and no more.
+//! Each entry's log time is the leader's wall clock, but never before the previous entry and at most
+//! [`MAX_LOG_TIME_JUMP`] after it. One leader with a wrong clock thus cannot expire everything at once. Only entries
+//! expire values, so all replicas expire them at the same index.
 //!
-//! A tick is looked for at each heartbeat; an expiry is late by so much.
+//! In an idle cluster, the leader appends a *tick* when a value is due to expire, or when its clock is a whole jump
+//! ahead. The next command then gets the leader's wall clock, so no time to live starts in the past. Only one tick is
+//! pending at a time, so a leader that cannot commit adds only one.
+//!
+//! The leader checks at each heartbeat, so an expiry can be late by one heartbeat interval.
 
 use super::{Effects, Raft};
 use crate::entry::{Class, EntryKind, MAX_LOG_TIME_JUMP, Proposal, Tags};

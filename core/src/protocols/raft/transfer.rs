@@ -1,17 +1,14 @@
 //! How does a leader hand its leadership over?
 //!
-//! Ongaro's thesis, §3.10: the leader takes no more proposals, brings the target
-//! up to date, and tells it to campaign at once (`TimeoutNow`). The target's
-//! requests for votes are marked, so that voters which hear the leader answer
-//! all the same, and it asks no pre-vote: nobody would grant one. A transfer
-//! that takes longer than the longest election timeout is given up.
+//! Ongaro's thesis, §3.10: the leader stops accepting proposals, brings the target up to date, and tells it to campaign
+//! at once (`TimeoutNow`). The target marks its vote requests, so voters answer although they hear from the leader. It
+//! skips the pre-vote, which no voter would grant. The leader aborts a transfer that exceeds the longest election
+//! timeout.
 //!
-//! From `TimeoutNow` on another leader may come at any moment, so the lease ends
-//! there for the rest of the term, also where the transfer is given up. The state
-//! of a transfer belongs to the leader's role: stepping down ends it.
+//! After `TimeoutNow` another leader may win at any moment. The lease therefore ends for the rest of the term, even if
+//! the transfer is aborted. The transfer's state belongs to the leader's role, so stepping down ends it.
 //!
-//! The deadline is looked at with each heartbeat, and `TimeoutNow`, which may be
-//! lost, is sent again with each.
+//! At each heartbeat the leader checks the deadline and repeats `TimeoutNow`, which may have been lost.
 
 use super::message::{Message, TimeoutNow};
 use super::role::{Heard, Role};

@@ -1,14 +1,12 @@
 //! How does an operator change who votes?
 //!
-//! With a request under a key of its own: the [`OPERATOR`] is a client, and
-//! replicas are never believed alone. The request names the epoch that it is
-//! meant for, so that a late copy changes nothing, and who gets a vote or loses
-//! it. It is ordered like any request. The first one in that order that makes
-//! sense ends its epoch (BFT-SMaRt's trusted operator; Lamport's stoppable state
-//! machine). The state machine takes no notice of it.
+//! The [`OPERATOR`] is a client and signs a request with its own key; a replica's signature is never enough. The
+//! request names the nodes that gain or lose a vote. It also names its epoch, so a late copy has no effect. Replicas
+//! order it like any request, and the first valid one ends its epoch (BFT-SMaRt's trusted operator; Lamport's stoppable
+//! state machine). The state machine ignores it.
 //!
-//! Left out: learners, observers and edges. A node that gets a vote fetches the state
-//! under proof, so it needs no time to get ready, and the others do not wait for it.
+//! Left out: learners, observers and edges. A new voter fetches a proven state, so it needs no preparation, and the
+//! others do not wait for it.
 
 use serde::{Deserialize, Serialize};
 
@@ -53,13 +51,13 @@ mod ordered {
 }
 
 impl Request {
-    /// The same, signed.
+    /// This request as a bundle that the operator has signed.
     #[must_use]
     pub fn signed(&self, cluster: u64, number: RequestNumber, operator: &dyn Signer) -> Bundle {
         self.signed_as(OPERATOR, cluster, number, operator)
     }
 
-    /// The same in the name of any client: what replicas refuse.
+    /// This request signed as any client. Replicas refuse it unless that is the operator.
     #[must_use]
     pub fn signed_as(&self, client: ClientId, cluster: u64, number: RequestNumber, signer: &dyn Signer) -> Bundle {
         let encoded = postcard::to_allocvec(self).unwrap_or_default();
@@ -68,7 +66,7 @@ impl Request {
         Bundle::signed(cluster, core::iter::once(proposal).collect(), signer)
     }
 
-    /// Why nothing comes of it where another change has ended this epoch.
+    /// The reason for rejecting this request after another change has ended `epoch`.
     #[must_use]
     pub fn comes_late(&self, epoch: u64) -> InvalidChange {
         let now = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
@@ -84,7 +82,7 @@ impl Request {
     }
 }
 
-/// Whether a payload says that it is a change of members: the state machine takes no notice of it.
+/// Whether a payload is marked as a membership change. The state machine ignores such payloads.
 #[must_use]
 pub fn is_marked(payload: &[u8]) -> bool {
     payload.starts_with(&MARK)
@@ -161,10 +159,10 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
     }
 }
 
-/// What a request means in this epoch with these members.
+/// The members that result from applying a request to this epoch.
 ///
 /// # Errors
-/// Why it means nothing.
+/// The reason why the request is invalid.
 pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
     if request.epoch != epoch {
         return Err(InvalidChange::OtherEpoch { meant: request.epoch, now: epoch });
@@ -175,9 +173,8 @@ pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Memb
     after(members, &request.change)
 }
 
-/// Who votes after the first change among these bundles that is valid; alike at all who execute them. Those before
-/// it that make none are handed to `void`, and those after it, which come too late. `by_anybody` is the laboratory's
-/// broken variant.
+/// The members after the first valid change in these bundles. All replicas compute the same result. `void` receives the
+/// invalid changes before it and all changes after it. `by_anybody` is the laboratory's broken variant.
 pub fn first<'a>(
     bundles: impl IntoIterator<Item = &'a Bundle>,
     epoch: u64,

@@ -1,9 +1,8 @@
 //! How does an epoch end, and the next one begin?
 //!
-//! Where the instance has ended and its state is made, each voter signs the proof
-//! and tells the others. With a quorum of the same votes the proof is there. A
-//! replica that has the state goes on from it at once; one that sees the proof
-//! first gets a little time to get there by itself, for that spares the transfer.
+//! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
+//! vote. A quorum of matching votes forms the proof. A replica that has the state continues at once. A replica that
+//! sees the proof first waits briefly to reach the state itself, which saves a transfer.
 //!
 //! **A replica discards the old epoch**, except pending requests, with the write that starts the new one. This is safe,
 //! because a quorum has left the old epoch and executes nothing after its end.
@@ -56,7 +55,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// A voter's vote: its first one counts, so nobody displaces another's.
+    /// Handles a vote for the end of the epoch. Only a voter's first vote counts, so it cannot displace another's.
     pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: EndVote, out: &mut EffectsOf<P>) {
         if vote.epoch <= self.epoch() {
             return self.help(now, from, vote.epoch.saturating_sub(1), out);

@@ -6,7 +6,7 @@
 
 use super::{hard, message};
 
-/// A message, by what it is.
+/// A message, classified by its envelope.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Sorted<M> {
     /// Of the protocol itself: of epoch 0, or inside of a later one.
@@ -17,7 +17,7 @@ pub enum Sorted<M> {
     Epoch(Box<message::Message>),
 }
 
-/// The same, to look at.
+/// The borrowed form of `Sorted`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Seen<'a, M> {
     /// Of the protocol itself.

@@ -1,6 +1,6 @@
 //! Epoch events.
 //!
-//! For people. The votes for it are in the laboratory.
+//! Events only inform. The laboratory turns them into text.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,8 @@
 //! The durable state of epochs.
 //!
-//! Which one it is in, by which proofs it got there, and that it has ended. The
-//! first two are written when an epoch begins, in one write with all that the
-//! protocol begins it with; the last with the execution of its last place. Any
-//! other write says nothing of epochs.
+//! A replica stores its epoch, the proofs that led to it, and where it ended. The write that starts an epoch stores the
+//! first two, together with the protocol's initial state. The write that executes the last batch stores the end. No
+//! other write touches this state.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -37,13 +36,13 @@ impl Hash for HardState {
 }
 
 impl HardState {
-    /// Whether a later write begins another epoch: then nothing else of the protocol's hard state stays.
+    /// Whether a later write starts another epoch. That discards the rest of the protocol's hard state.
     #[must_use]
     pub fn ends_with(&self, later: &Self) -> bool {
         later.number > self.number
     }
 
-    /// Takes what a later write says.
+    /// Merges a later write.
     pub fn absorb(&mut self, later: Self) {
         let Self { number, proofs, ended } = later;
         if number > self.number {

@@ -1,8 +1,7 @@
 //! What does [`Epochs`](super::Epochs) ask of a protocol whose voters stay the same within an instance?
 //!
-//! How it begins behind the root of an epoch, how it ends, and a few ways to
-//! tell its messages and hard state apart. Messages and hard states of the whole
-//! are the protocol's own, so that nothing above has to know of epochs.
+//! The protocol must start from an epoch's root, end at a membership change, and classify its messages and hard state.
+//! The message and hard-state types remain the protocol's own, so higher layers need not know about epochs.
 
 use std::sync::Arc;
 
@@ -21,7 +20,7 @@ use crate::types::{LogIndex, NodeId, Sequence, Span, Ticket};
 /// What epochs need to know of a cluster's settings.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// Where statements of its first epoch mean something.
+    /// The signature domain of the first epoch.
     pub domain: Domain,
     /// The replicas' keys, as far as they are here.
     pub signers: Arc<dyn Signers>,
@@ -41,14 +40,15 @@ impl Setting {
     }
 }
 
-/// A protocol that can be begun anew with other voters.
+/// A protocol that can restart with other voters.
 ///
-/// It is started by [`Protocol::recover`] with the settings of [`Instance::in_epoch`] and an image whose format names
-/// the epoch's own members. Its hard state has a part for epochs, which it begins a new epoch with
-/// ([`HardState::ends_with`](super::HardState::ends_with)), and in which it writes where it has ended, with the
-/// execution of that place, unless that can be read from what it writes anyway. It ends at the first change that makes
-/// sense ([`super::change::first`]): nothing is executed behind that, no checkpoint of that place is signed, and its
-/// state is made there whatever the interval, with the new members.
+/// [`Protocol::recover`] starts it with the settings of [`Instance::in_epoch`] and an image whose format names the
+/// epoch's members. One part of its hard state is for epochs, and marks the start of a new one
+/// ([`HardState::ends_with`](super::HardState::ends_with)). The write that executes the last batch records the end
+/// there, unless other stored data already shows it.
+///
+/// The instance ends at the first valid change ([`super::change::first`]). It executes nothing after that and signs no
+/// checkpoint there. It always snapshots the final state, with the new members.
 pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::Event>> {
     /// What epochs need to know of its settings.
     fn setting(config: &Self::Config) -> Setting;
@@ -59,23 +59,23 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     /// Who votes in the cluster's first epoch, where its store does not say.
     fn first_voters(config: &Self::Config) -> &[NodeId];
 
-    /// The settings of another epoch of the same cluster: its number is the configuration of its domain, and where the
-    /// protocol has one instance an epoch the instance too. In the first one there is no root. An instance with these settings looks for changes.
+    /// The settings for another epoch of the same cluster. The epoch number is the domain's configuration, and also its
+    /// instance if the protocol has one instance per epoch. The first epoch has no root. An instance with these
+    /// settings watches for membership changes.
     fn in_epoch(config: &Self::Config, epoch: u64, voters: &[NodeId], root: Option<Arc<Root>>) -> Self::Config;
 
-    /// With which store an epoch with these settings begins behind its root, after `before`: the root is its stable checkpoint. With the
-    /// state, the log begins behind that and all up to there is executed. Without it, what `before` has executed stays
-    /// so, and nothing follows before the state is here. Format and incarnation are set by the caller.
+    /// The store with which an epoch starts after `before`. The root is its stable checkpoint. With `state`, the log
+    /// starts after the root, and everything up to it counts as executed. Without it, the store keeps what `before`
+    /// executed, and nothing more executes until the state arrives. The caller sets format and incarnation.
     fn begin(config: &Self::Config, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self)
     -> DiskImage<Self::Hard>;
 
-    /// Goes on with the same disk and the same state machine as the instance before: its tickets follow, what is
-    /// on its way to the disk or to be applied is not asked for again, and it knows whom the cluster has convicted
-    /// and when the next thing expires.
+    /// Takes over the disk and the state machine of the previous instance. Tickets continue, and pending writes and
+    /// applications are not requested again. Convictions and the next expiry carry over.
     fn succeed(&mut self, before: &Self);
 
-    /// A ticket for a write that `Epochs` makes itself, in the order of its own ones. `is_done`: the executor does
-    /// everything at once.
+    /// Issues the instance's next ticket for a write of `Epochs` itself. `is_done`: the executor completes everything
+    /// at once.
     fn issue(&mut self, is_done: bool) -> Ticket;
 
     /// Where it has ended, and who votes from there on.
@@ -84,7 +84,7 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     /// The state at which it has ended, once it is made.
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)>;
 
-    /// The requests that wait, executed nowhere as far as this replica knows.
+    /// The pending requests that this replica does not know to be executed.
     fn waiting(&self) -> Vec<Arc<Bundle>>;
 
     /// The last entry of its log.
@@ -103,12 +103,12 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
         Envelope::about_epochs(message)
     }
 
-    /// What a message is.
+    /// Classifies a message by its envelope.
     fn sort(message: Self::Message) -> Sorted<Self::Message> {
         message.sort()
     }
 
-    /// The same, to look at.
+    /// Like `sort`, but borrows the message.
     fn see(message: &Self::Message) -> Seen<'_, Self::Message> {
         message.see()
     }

@@ -5,7 +5,7 @@
 //! with backoff to silent new voters. Former voters do so too, because all voters may have been replaced. They are
 //! *retired*: they only serve the proofs and their last state.
 //!
-//! Bounded: each peer is answered once in half a pause, with so many proofs.
+//! Bounded: a replica answers each peer at most once in half a pause, with a limited number of proofs.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    /// Nobody is known to be in it; `tells`: whether there is anything to tell, from `at` on.
+    /// Starts with no voter known to be in the epoch. If `tells`, announcements start at `at`.
     pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: Mono) -> Self {
         let unheard: Vec<NodeId> = match tells {
             true => members.voters.iter().copied().filter(|voter| *voter != own).collect(),
@@ -142,8 +142,8 @@ impl<P: Instance> Epochs<P> {
         may
     }
 
-    /// Proofs, each of which has to follow the one before it. A node that is about to get to the next epoch by itself
-    /// gets a little time for it; further than that nobody does.
+    /// Handles a chain of epoch proofs. A node that is one epoch behind waits briefly to get there by itself. A node
+    /// that is further behind starts the newest proven epoch at once.
     fn on_proofs(&mut self, now: Now, from: NodeId, proofs: Vec<Arc<EpochProof>>, out: &mut EffectsOf<P>) {
         let of_quorum = self.on(Rule::EpochLinkOfQuorum);
         let newest = proofs.iter().take(PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);

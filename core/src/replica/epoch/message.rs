@@ -1,8 +1,7 @@
 //! What do replicas say about epochs?
 //!
-//! The end of one to those who ended it together, and proofs to those who are
-//! behind. A proof proves itself, no matter which peer passes it on; where a replica is promises
-//! nothing and is not signed.
+//! Voters send each other votes for the end of an epoch, and send proofs to lagging peers. Any peer may forward a
+//! proof. A replica's report of its own epoch promises nothing and is unsigned.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::proof::{EndVote, EpochProof};
 
-/// Most proofs in a message; a node that needs more asks on.
+/// The most proofs in one message. A node that needs more asks again.
 pub const PROOFS: usize = 8;
 
 /// A message about epochs.
@@ -22,7 +21,7 @@ pub enum Message {
     /// Proofs one after another, for a node that is behind.
     #[serde(rename = "Links")]
     Proofs(Vec<Arc<EpochProof>>),
-    /// In which epoch a replica is: a node that is further on answers with the proofs from there.
+    /// The sender's epoch. A peer that is ahead answers with the missing proofs.
     Here {
         /// Its epoch.
         epoch: u64,

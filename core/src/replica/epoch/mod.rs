@@ -13,20 +13,17 @@
 //! instances), BFT-SMaRt (an operator's request, ordered like any) and LibraBFT
 //! (epochs and epoch change proofs).
 //!
-//! **Restarts.** That an epoch has ended is written with the execution of its last
-//! place, before anything follows from it; that another one begins is one write
-//! with all that it begins with. Whatever a crash leaves, the replica is in one
-//! epoch, with the promises of that one.
+//! **Restarts.** The write that executes an epoch's last batch also records its end, before the replica acts on it. A
+//! single write starts the next epoch with all its initial state. After any crash the replica is therefore in exactly
+//! one epoch, with that epoch's promises.
 //!
-//! **Bounds.** A vote of each voter, and the proofs of the past: 300 to 400 bytes each
-//! at four voters. Of messages of later epochs nothing is kept.
+//! **Bounds.** A replica keeps one vote per voter, and all past proofs (300 to 400 bytes each with four voters). It
+//! keeps no messages of later epochs.
 //!
-//! Caveats: the old voters must not be forgotten, and their keys not be lost,
-//! before the new ones go on: a quorum of them signs the proof, and the state is
-//! fetched from them. A replica that slept through a change believes the proof of
-//! voters that have left since; if more than f of them sell their keys later,
-//! they can lead it to an epoch that never was (a *long-range attack*; the usual
-//! help is to tell a restarted node a recent proof by hand).
+//! Caveats: keep the old voters and their keys until the new voters have taken over. A quorum of them signs the proof,
+//! and they serve the state. A replica that missed a change trusts a proof from voters that have since left. If more
+//! than f of them later sell their keys, they can lead it into a forged epoch. This is a *long-range attack*; the usual
+//! remedy is to give a restarted node a recent proof by hand.
 //!
 //! Read `change`, `proof`, `instance` and `message` next, then `end` and `late`.
 
@@ -65,7 +62,7 @@ use crate::storage::{DiskImage, Format};
 use crate::types::{Incarnation, Mono, NodeId, Now};
 use late::{Announcer, Pace};
 
-/// No cluster gets this far: what claims to be of a later epoch is not believed. Terms of its entries still fit.
+/// An upper bound that no cluster reaches. Replicas reject later epochs, and the terms of this one still fit.
 pub const MAX_EPOCH: u64 = 1 << 16;
 
 /// One replica of a protocol, through all epochs.
@@ -169,7 +166,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             Seen::Epoch(message) => self.claims_of(from, message, claims),
             Seen::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
             Seen::Later(epoch, message) if self.epoch() == epoch => self.instance.claims(from, message, claims),
-            // That they come says something; what they say is handed in by nobody.
+            // Only the arrival of a message from another epoch matters. Its content never reaches the instance.
             Seen::Own(_) | Seen::Later(..) => {}
         }
     }

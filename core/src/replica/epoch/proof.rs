@@ -16,10 +16,10 @@ use crate::quorum::Byzantine;
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
-/// What the statement of a proof is, among those of a protocol's domain.
+/// The statement kind of an epoch proof within a protocol's domain.
 pub const LINK: u8 = 48;
 
-/// What a voter of the epoch before `domain`'s signs: all that a checkpoint is, the hash of the new members with it.
+/// The statement that voters of the previous epoch sign: all fields of the checkpoint, including the new members' hash.
 #[must_use]
 pub fn statement(checkpoint: &Checkpoint, domain: &Domain) -> Statement {
     checkpoint.statement_of(LINK, domain)
@@ -37,14 +37,14 @@ pub struct EndVote {
 }
 
 impl EndVote {
-    /// What has to be verified before it is believed.
+    /// The signature to verify.
     #[must_use]
     pub fn claim(&self, domain: &Domain, by: NodeId) -> Claim {
         Claim { by: Identity::Node(by), statement: statement(&self.checkpoint, domain), signature: self.signature }
     }
 }
 
-/// From one epoch to the next.
+/// The proof that one epoch has ended and the next begins.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EpochProof {
     /// The epoch that begins.
@@ -58,8 +58,8 @@ pub struct EpochProof {
 }
 
 impl EpochProof {
-    /// Whether it leads on from the epoch before it, which had these quorums: signatures are verified apart.
-    /// `of_quorum` is off in the laboratory's broken variant, where one vote is enough.
+    /// Whether this proof follows `epoch`, whose voters are `quorum`. Does not verify signatures. `of_quorum` is off in
+    /// the laboratory's broken variant, where one vote is enough.
     #[must_use]
     pub fn follows(&self, epoch: u64, quorum: &Byzantine, of_quorum: bool) -> bool {
         let Self { checkpoint: Checkpoint { sequence, index, term, membership, .. }, members, certificate, .. } = self;
@@ -80,7 +80,7 @@ impl EpochProof {
             && *membership == Checkpoint::membership_hash(members)
     }
 
-    /// What has to be verified before it is believed; `domain` is that of the epoch that begins.
+    /// Lists the signatures to verify. `domain` is that of the new epoch.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let statement = statement(&self.checkpoint, domain);
         self.certificate.claims(|_| statement.clone(), claims);
@@ -94,18 +94,18 @@ impl EpochProof {
     }
 }
 
-/// What an epoch begins with: a stable checkpoint that needs no proof in it, because the proof before it was verified.
+/// An epoch's initial state: a stable checkpoint that needs no certificate, because the epoch proof was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Root {
-    /// It has an empty certificate, so it is the same at all replicas, and names no signature to verify. It is
-    /// proven for a node that knows this root, and for nobody else.
+    /// Its certificate is empty, so it is the same at all replicas and has no signature to verify. Only a node that
+    /// knows this root accepts it as proven.
     pub stable: Arc<StableCheckpoint>,
-    /// Who has its state, voters of the epoch or not: they have signed it.
+    /// The signers of the state. They have it, even if they do not vote in this epoch.
     pub sources: Vec<NodeId>,
 }
 
 impl Root {
-    /// Who may have the state of this checkpoint: these voters, and of the root those who have signed it.
+    /// The nodes that may have this checkpoint's state: the voters, and for the root also its signers.
     #[must_use]
     pub fn sources(root: Option<&Self>, of: Option<&Checkpoint>, voters: &[NodeId]) -> Vec<NodeId> {
         let others = root.filter(|root| of == Some(&root.stable.checkpoint)).map_or(&[][..], |root| &root.sources);

@@ -1,21 +1,16 @@
 //! What does a replica do about evidence?
 //!
-//! It listens to all that peers say and it has verified ([`Watch`]), and takes
-//! evidence from others once its signatures hold. Of what convicts it keeps one
-//! piece for each culprit; it sends that to all, asks the protocol to order it,
-//! and does both again after a pause until the cluster has decided. Then the
-//! culprit is known, and nothing more is heard of it.
+//! A replica passes every verified statement to a [`Watch`], and accepts verified evidence from peers. It keeps one
+//! piece of evidence per culprit. It broadcasts that piece and asks the protocol to order it, and repeats both until
+//! the cluster has decided. After that it ignores further evidence against the culprit.
 //!
-//! **Bounds.** One watch for each domain, of [`REMEMBERED`] attestations a peer; one piece for each voter,
-//! none longer than a request may be. It sends one message to each peer a pause and
-//! piece, and who sends it the same again costs it no signature.
+//! **Bounds.** One watch per domain, with [`REMEMBERED`] attestations per peer. One piece of evidence per voter, no
+//! longer than a request. One message per peer, pause and piece. Repeated evidence costs no verification.
 //!
-//! **What is moot is not verified for this.** A message that is of no use any more
-//! could contradict one that was; but a node that lies to two sides has said both in
-//! certificates, which are verified wherever they are of use (view changes,
-//! proofs of what is committed, stop statements), and one honest replica that
-//! has both attestations is enough, because it tells the others. Verifying moot
-//! messages would let a flood of them cost signatures.
+//! **Obsolete messages are not verified for evidence**, because a flood of them would cost verification time. Such a
+//! message could contradict an earlier one. But a node that lies to two sides leaves both statements in certificates,
+//! and replicas verify those wherever they matter (view changes, commit proofs, stop statements). One honest replica
+//! with both attestations is enough, because it tells the others.
 //!
 //! Left out: what a decision changes (`machine`, and in the hybrid the switch).
 
@@ -111,8 +106,8 @@ impl Accuser {
         !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
     }
 
-    /// Evidence comes in, its signatures verified unless it is moot. Returns false where it convicts nobody: a node
-    /// that sends such lies.
+    /// Accepts evidence from a peer. The caller has verified its signatures, unless it is moot. Returns false if it
+    /// proves no offence, which shows that the sender lies.
     pub(crate) fn take<M, H, E: From<Event>>(
         &mut self,
         from: NodeId,

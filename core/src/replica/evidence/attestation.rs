@@ -78,7 +78,7 @@ pub enum Attestation {
     },
 }
 
-/// What a replica knows when it leaves a view, by the hashes that it signs.
+/// A replica's state when it leaves a view, as the hashes that it signs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PreparedState {
     /// The sequence number of its stable checkpoint.
@@ -94,7 +94,7 @@ pub struct PreparedState {
 pub struct ViewChangeSummary {
     /// The view that it asks for.
     pub view: Term,
-    /// Who.
+    /// The signer.
     pub replica: NodeId,
     /// What it knows.
     pub known: PreparedState,
@@ -105,7 +105,7 @@ pub struct ViewChangeSummary {
 pub struct NewViewSummary {
     /// The view.
     pub view: Term,
-    /// What the view changes say that it rests on, and whose they are.
+    /// The view changes that it cites: each sender and its reported state.
     pub changes: Vec<(NodeId, PreparedState)>,
     /// What it orders again.
     pub assigned: Vec<(Sequence, Hash256)>,
@@ -132,7 +132,7 @@ impl PreparedState {
         }
     }
 
-    /// The view change that says so, without the proofs, which nobody signs.
+    /// The view change that reports this state, without the proofs, which the signature does not cover.
     pub(super) fn bare(&self, view: Term, replica: NodeId) -> ViewChange {
         let checkpoint = Checkpoint {
             sequence: self.low,
@@ -193,7 +193,7 @@ impl Attestation {
         }
     }
 
-    /// What is signed: the bytes that the protocols sign too.
+    /// The signed bytes, exactly as the protocols produce them.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         match self {

@@ -1,9 +1,9 @@
 //! How does a cluster decide that a node has lied?
 //!
-//! A replica asks for it as a client does, under its own key: the payload of the request is the evidence. A node that
-//! accepts the request, in whatever message it comes, has verified the evidence's signatures
-//! ([`Bundle::claims`](crate::replica::Bundle::claims)); when it is applied the attestations are judged again. Invalid
-//! evidence changes nothing, and neither does evidence against a convicted node.
+//! A replica submits the evidence as a request under its own key, like a client. A node verifies the evidence's
+//! signatures before it accepts the request in any message ([`Bundle::claims`](crate::replica::Bundle::claims)).
+//! Applying the request judges the attestations again. Invalid evidence changes nothing, and neither does evidence
+//! against a convicted node.
 
 use bytes::Bytes;
 

@@ -1,6 +1,6 @@
 //! Evidence events.
 //!
-//! For people. The attestations for it are in the laboratory.
+//! Events only inform. The laboratory turns them into text.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub enum Event {
         /// Of what it convicts whom.
         conviction: Conviction,
     },
-    /// A peer has sent attestations that convict nobody.
+    /// A peer has sent attestations that prove no offence.
     Unfounded {
         /// Who.
         from: NodeId,

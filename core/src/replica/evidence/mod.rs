@@ -1,20 +1,16 @@
 //! What proves that a node has lied?
 //!
-//! Attestations of one signer that contradict each other ([`offence`]): two, or
-//! one that contradicts itself. [`Evidence::judge`] is a pure function of the
-//! attestations and the keys: a node that gets the evidence comes to the same verdict, now
-//! and when it is applied again years later. Forged signatures, messages that
-//! are spoilt on the way and slowness never convict: they prove nothing about
-//! whose name is on them.
+//! Evidence is two contradictory attestations of one signer, or one that contradicts itself ([`offence`]).
+//! [`Evidence::judge`] is a pure function of the attestations and the keys. Every node reaches the same verdict, even
+//! when it replays the log years later. Forged signatures, corrupted messages and slowness never convict, because they
+//! prove nothing about the alleged sender.
 //!
-//! **What it costs.** Two signatures to verify, one for a new view that does not
-//! follow; for that one also what a replica computes when it gets a new view,
-//! at most [`MAX_WINDOW`] numbers for each view change in it. Evidence has one
-//! encoding, of [`MAX_BYTES`] at the most: about 300 bytes for two votes, and
-//! for a new view about 40 bytes for each proof that its view changes name.
+//! **Cost.** Judging verifies two signatures, or one for an unfounded new view. For a new view it also recomputes the
+//! proposals, over at most [`MAX_WINDOW`] numbers per view change. Evidence has a canonical encoding of at most
+//! [`MAX_BYTES`]. Two votes take about 300 bytes, and a new view about 40 bytes for each proof in its view changes.
 //!
-//! Read `attestation` and `offence` next, then `watch`: how a replica finds any, `accuser`:
-//! how it travels and is asked for, and `decided`: what a cluster makes of it.
+//! Read `attestation` and `offence` next. Then `watch` finds evidence, `accuser` spreads and submits it, and `decided`
+//! turns it into a conviction.
 
 mod accuser;
 pub mod attestation;
@@ -51,7 +47,7 @@ pub struct Evidence {
     second: Option<Signed>,
 }
 
-/// Why evidence convicts nobody.
+/// Why evidence proves no offence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProof {
     /// It has another form than the one that evidence has.
@@ -66,8 +62,8 @@ pub enum NoProof {
 }
 
 impl Evidence {
-    /// The evidence that these attestations are, said by `culprit` in this domain; `None` where an honest node may have
-    /// said them. Signatures are not looked at.
+    /// Builds evidence from attestations that `culprit` signed in this domain. `None` if an honest node could have
+    /// signed them. Does not verify signatures.
     #[must_use]
     pub fn of(culprit: NodeId, domain: &Domain, one: Signed, other: Option<Signed>) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
@@ -79,16 +75,16 @@ impl Evidence {
         evidence.offence().is_ok().then_some(evidence)
     }
 
-    /// Against whom.
+    /// The accused node.
     #[must_use]
     pub fn culprit(&self) -> NodeId {
         self.culprit
     }
 
-    /// Of what it would convict, were the signatures to hold.
+    /// The offence that it proves if the signatures are valid.
     ///
     /// # Errors
-    /// Where it has another form, or an honest node may have said this.
+    /// The evidence is malformed, or an honest node could have signed it.
     pub fn offence(&self) -> Result<Offence, NoProof> {
         let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
         let own =
@@ -104,7 +100,7 @@ impl Evidence {
         offence.ok_or(NoProof::NoContradiction)
     }
 
-    /// What has to be verified before it is believed: one or two signatures.
+    /// The one or two signatures to verify.
     #[must_use]
     pub fn claims(&self, cluster: u64) -> Vec<Claim> {
         let Self { culprit, configuration, instance, first, second } = self;
@@ -117,10 +113,10 @@ impl Evidence {
         [Some(first), second.as_ref()].into_iter().flatten().map(claim).collect()
     }
 
-    /// Does it convict in this cluster, where these are the keys?
+    /// Judges the evidence for this cluster, and verifies its signatures with `keys`.
     ///
     /// # Errors
-    /// Why it does not.
+    /// The reason why it does not convict.
     pub fn judge(&self, cluster: u64, keys: &dyn Verifier) -> Result<Conviction, NoProof> {
         self.offence()?;
         keys.verify(&self.claims(cluster))?;
@@ -142,7 +138,7 @@ impl Evidence {
         self.instance
     }
 
-    /// Its one encoding.
+    /// Its canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encoded(self).into()
@@ -160,7 +156,7 @@ impl Evidence {
         if encoded(&evidence) == bytes { Ok(evidence) } else { Err(NoProof::Malformed) }
     }
 
-    /// What stands for it.
+    /// The hash of its encoding.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         Hash256::of(&encoded(self))

@@ -1,12 +1,13 @@
 //! Which attestations contradict each other?
 //!
-//! Pure functions of attestations. Each one names the guard of an honest node that
-//! makes the pair impossible, and why a crash, a restart and a change of views
-//! leave it so. What an honest node may say is left out on purpose: two
-//! different view changes to one view (it learned of a checkpoint, or was
-//! restarted in between), two timeouts of one view with different certificates,
-//! a vote and a timeout of one view, a commit in one view and a prepare of
-//! something else in a later one.
+//! These are pure functions of attestations. Each names the guard that keeps an honest node from signing the pair, and
+//! explains why the guard survives crashes, restarts and view changes.
+//!
+//! An honest node may sign these pairs, so they are not offences:
+//! * two different view changes for one view (it learned of a checkpoint or restarted in between);
+//! * two timeouts of one view with different certificates;
+//! * a vote and a timeout of one view;
+//! * a commit in one view and a prepare of another value in a later view.
 
 use super::attestation::{Attestation, NewViewSummary, PreparedState};
 use crate::conviction::Offence;
@@ -20,7 +21,7 @@ use crate::types::{Sequence, Term};
 /// what a judge computes.
 pub const MAX_WINDOW: u64 = 1 << 16;
 
-/// What two attestations of one node, said in one domain, convict it of. The order makes no difference.
+/// The offence that two attestations of one node in one domain prove, in either order.
 #[must_use]
 pub fn together(one: &Attestation, other: &Attestation) -> Option<Offence> {
     let hid = || hides(one, other) || hides(other, one);
@@ -40,7 +41,7 @@ pub fn together(one: &Attestation, other: &Attestation) -> Option<Offence> {
     .next()
 }
 
-/// What one attestation convicts of by itself.
+/// The offence that one attestation proves by itself.
 #[must_use]
 pub fn alone(attestation: &Attestation) -> Option<Offence> {
     match attestation {
@@ -94,8 +95,8 @@ fn two_blocks(one: &Attestation, other: &Attestation) -> bool {
     one.view == other.view && one.block != other.block
 }
 
-/// Whether a commit in one view is missing in the view change to a later one. The numbers that are signed are judged,
-/// not the proofs beside them, which anybody may spoil.
+/// Whether a view change omits a value that its sender signed a commit for in an earlier view. Only the signed numbers
+/// count, because a forwarder could corrupt the proofs.
 fn hides(commit: &Attestation, change: &Attestation) -> bool {
     let (Attestation::Commit(commit), Attestation::ViewChange(left)) = (commit, change) else { return false };
     left.view > commit.view && !covers(&left.known, commit)

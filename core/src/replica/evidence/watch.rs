@@ -18,7 +18,7 @@ use crate::crypto::{Domain, Hash256};
 use crate::replica::signed::hotstuff::Header;
 use crate::types::{NodeId, Sequence, Term};
 
-/// What all peers have said of late, in one domain.
+/// The recent attestations of all peers in one domain.
 #[derive(Clone, Debug)]
 pub struct Watch {
     domain: Domain,
@@ -77,8 +77,8 @@ impl Watch {
         Evidence::of(by, &self.domain, one, other)
     }
 
-    /// Takes the header of a block that was proposed, before the votes for it: that a node has voted for it and kept
-    /// its parent's certificate back later shows only with it.
+    /// Records a proposed block's header. Call it before the block's votes: only the header shows that a voter later
+    /// hid the parent's certificate.
     pub fn show(&mut self, header: Header) {
         let hash = header.hash();
         self.show_as(hash, header);

@@ -35,7 +35,7 @@ pub struct QuorumCertificate {
     pub certificate: Certificate,
 }
 
-/// A block with the hash of its batch in the batch's place: it shows what the block follows to a node that knows its
+/// A block with its batch replaced by the batch's hash. It proves the block's parent to a node that knows the block's
 /// hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Header {

@@ -25,14 +25,14 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// What makes one certificate higher than another: term, then place.
+    /// The order of certificates: by term, then by sequence number.
     #[must_use]
     pub fn rank(&self) -> (Term, Sequence) {
         (self.term, self.sequence)
     }
 
-    /// What a replica signs that has this history, and whose highest prepare certificate is of `named`. It covers the
-    /// whole prefix: nobody acknowledges two histories in one term of which neither continues the other.
+    /// The statement with which a replica acknowledges this history and names its highest prepare certificate. It
+    /// covers the whole prefix: an honest replica never acknowledges two conflicting histories in one term.
     #[must_use]
     pub fn acknowledge(&self, domain: &Domain, named: Option<Self>) -> Statement {
         let none = Self { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
@@ -47,14 +47,14 @@ impl Mark {
             .hash(&named.hash)
     }
 
-    /// Whether an honest replica can mean it.
+    /// Whether its term and sequence number are in range.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         self.term <= Term::MAX && self.sequence < Sequence::MAX
     }
 }
 
-/// What a replica signs that votes in a term and shows this certificate.
+/// The statement with which a replica votes in a term and shows this certificate.
 #[must_use]
 pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> Statement {
     let named = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
@@ -66,7 +66,7 @@ pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> St
         .hash(&named.hash)
 }
 
-/// What a replica signs that stops with this checkpoint and this certificate.
+/// The statement with which a replica stops at this checkpoint and this certificate.
 #[must_use]
 pub fn stop_statement(
     domain: &Domain,

@@ -17,8 +17,7 @@ use crate::types::{NodeId, Sequence, Term};
 const VIEW_CHANGE: u8 = 4;
 const NEW_VIEW: u8 = 5;
 
-/// Proof that a value was prepared: the primary's pre-prepare, and prepares of others for the same, a quorum together
-/// (§4.2).
+/// Proof that a value was prepared: the primary's pre-prepare and matching prepares, together from a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
     /// What was prepared.
@@ -48,13 +47,13 @@ impl Prepared {
 pub struct ViewChange {
     /// The view that it asks for.
     pub view: Term,
-    /// Who.
+    /// The signer.
     pub replica: NodeId,
     /// 𝒞: its stable checkpoint; `None` at the beginning.
     pub stable: Option<Arc<StableCheckpoint>>,
     /// 𝒫: the newest proof of each sequence number after it at which something was prepared, in order.
     pub prepared: Vec<Arc<Prepared>>,
-    /// Of `replica`. It is over what the proofs prove; which signatures prove it makes no difference.
+    /// The signature of `replica`. It covers the subjects of the proofs, not their signatures.
     pub signature: Signature,
 }
 
@@ -82,7 +81,7 @@ impl ViewChange {
         Statement::new(domain, VIEW_CHANGE).number(self.view.0).number(u64::from(self.replica.0)).hash(&self.content())
     }
 
-    /// What has to be verified before it is believed, whether it comes alone or in a new view.
+    /// Lists the signatures to verify, whether the view change comes alone or in a new view.
     pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<Claim>) {
         let by = Identity::Node(self.replica);
         claims.push(Claim { by, statement: self.statement(domain), signature: self.signature });
@@ -94,8 +93,9 @@ impl ViewChange {
         }
     }
 
-    /// Whether an honest replica may say it, signatures apart: all certificates are of quorums and older than the view,
-    /// sequence numbers rise and lie in the window after the checkpoint. The root is what the instance begins with.
+    /// Whether an honest replica could send it, ignoring signatures. All certificates must have quorums and be older
+    /// than the view. Sequence numbers must rise within the window after the checkpoint. `root` is the instance's
+    /// initial state.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
         let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
@@ -115,15 +115,15 @@ impl ViewChange {
 /// A pre-prepare of a new view, without its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Assigned {
-    /// Where.
+    /// The sequence number.
     pub sequence: Sequence,
-    /// What: the hash of a value.
+    /// The hash of the value.
     pub hash: Hash256,
-    /// The new primary's, of the pre-prepare in the new view.
+    /// The new primary's signature of the pre-prepare in the new view.
     pub signature: Signature,
 }
 
-/// A new primary shows what it begins with, and from what it follows (§4.4).
+/// A new primary's first proposals, with the view changes that justify them (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NewView {
     /// The view.
@@ -132,12 +132,12 @@ pub struct NewView {
     pub view_changes: Vec<Arc<ViewChange>>,
     /// 𝒪: what it orders again, in order.
     pub pre_prepares: Vec<Assigned>,
-    /// Of the view's primary.
+    /// The signature of the view's primary.
     pub signature: Signature,
 }
 
 impl NewView {
-    /// The hash of what it begins with and of what that follows from.
+    /// The hash of its proposals and view changes.
     #[must_use]
     pub fn content(&self) -> Hash256 {
         let mut hasher = Hasher256::new();

@@ -98,13 +98,13 @@ impl Subject {
         self.statement(domain, PRE_PREPARE)
     }
 
-    /// What a backup signs that has accepted the pre-prepare.
+    /// The statement that a backup signs after it accepts the pre-prepare.
     #[must_use]
     pub fn prepare(&self, domain: &Domain) -> Statement {
         self.statement(domain, PREPARE)
     }
 
-    /// What a replica signs at which the value is prepared.
+    /// The statement that a replica signs once the value is prepared.
     #[must_use]
     pub fn commit(&self, domain: &Domain) -> Statement {
         self.statement(domain, COMMIT)

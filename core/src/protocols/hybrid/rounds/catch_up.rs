@@ -1,8 +1,8 @@
 //! How does a replica get what it has missed?
 //!
-//! A waiting replica reports its progress, now and then; its peers answer with what is missing there: how the term
-//! began, committed links with their proof, the leader's history, the proof of a checkpoint. Answers carry their own
-//! proofs, so any peer may send them. Each peer is answered once in half a retransmission interval.
+//! A waiting replica periodically reports its progress. Its peers answer with what it lacks: the start of the term,
+//! committed links with their proof, the leader's history, or a checkpoint certificate. Answers carry their own proofs,
+//! so any peer may send them. A replica answers each peer at most once in half a retransmission interval.
 
 use std::sync::Arc;
 
@@ -120,7 +120,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Links with the proof that they are committed: whatever this replica has in their places gives way.
+    /// Handles links with a commit certificate. They replace any conflicting links of this replica.
     pub(super) fn on_decided(&mut self, now: Now, from: NodeId, decided: Decided, out: &mut Effects) {
         let Decided { links, committed } = decided;
         let high = self.low().0.saturating_add(self.window());

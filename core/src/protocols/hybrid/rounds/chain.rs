@@ -109,7 +109,7 @@ impl Chain {
         self.links.len() + self.kept.len()
     }
 
-    /// All links, in whatever row.
+    /// All links, including truncated ones that are kept.
     #[cfg(test)]
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<ChainLink>> {
         self.kept.iter().chain(&self.links)
@@ -119,7 +119,7 @@ impl Chain {
         self.kept.iter().chain(&self.links).find(|link| link.hash() == hash)
     }
 
-    /// The links after `after` that lead to this history, as far as all of them are held in whatever row.
+    /// The links after `after` that lead to `hash`, including truncated ones. `None` if one is missing.
     pub(super) fn path(&self, mut hash: Hash256, after: Sequence) -> Option<Vec<Arc<ChainLink>>> {
         let mut path = Vec::new();
         loop {

@@ -9,9 +9,8 @@
 //! **Under threat**, a change waits in the pool and does not start the timer. If a threatened leader delays it too
 //! long, the leader loses its term. That alone does not raise the threat level.
 //!
-//! **The beginning.** The state that the epoch begins with is its stable checkpoint.
-//! A node that lacks it acknowledges nothing, and fetches it from those who have
-//! signed it, whether they vote or not.
+//! **The start.** The epoch's initial state is its stable checkpoint. A node that lacks it acknowledges nothing. It
+//! fetches the state from its signers, even if they no longer vote.
 
 use std::sync::Arc;
 
@@ -35,7 +34,7 @@ impl<R: Rules> Rounds<R> {
         self.ended.as_ref().map(|(sequence, members)| (*sequence, members))
     }
 
-    /// The state there, once it is made.
+    /// The epoch's final state, once the snapshot is taken.
     #[must_use]
     pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
         let made = self.snapshots.end.as_ref()?;
@@ -71,7 +70,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Whether changes of voters wait from now on.
+    /// Sets whether membership changes must wait.
     pub fn hold_changes(&mut self, holds: bool) {
         self.holds_changes = holds;
     }
@@ -81,13 +80,13 @@ impl<R: Rules> Rounds<R> {
         self.holds_changes && change::asks(bundle)
     }
 
-    /// Whether it leads, and a change of voters waits here for calm.
+    /// Whether this replica leads and holds back a membership change until the threat passes.
     #[must_use]
     pub fn keeps_change(&self) -> bool {
         self.holds_changes && self.leads() && self.kernel.pool.has_unproposed_but(|bundle| !change::asks(bundle))
     }
 
-    /// The requests that wait, executed nowhere as far as this replica knows.
+    /// The pending requests that this replica does not know to be executed.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.kernel.pool.waiting()
     }
@@ -97,7 +96,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.expiry = expiry;
     }
 
-    /// What it begins with, where its epoch does so with it.
+    /// The epoch's initial checkpoint, if this is the epoch's first instance.
     #[must_use]
     pub fn epoch_root(&self) -> Option<&Stable> {
         self.root.as_deref()
@@ -108,7 +107,7 @@ impl<R: Rules> Rounds<R> {
         self.root.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
     }
 
-    /// Whether it may have the state that this epoch begins with, although it may have no vote any more.
+    /// Whether `node` may have this epoch's initial state, even if it no longer votes.
     #[must_use]
     pub fn is_source(&self, node: NodeId) -> bool {
         self.config.root().is_some_and(|root| root.sources.contains(&node))

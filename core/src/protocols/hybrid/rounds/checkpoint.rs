@@ -1,9 +1,8 @@
 //! Checkpoints and state transfer.
 //!
-//! After each so many links a replica signs the hash of its state *with the
-//! chain hash*: a node that installs the state goes on with the history. A quorum of
-//! equal words makes the checkpoint stable; the links and the log before it go.
-//! A node that fell behind fetches the proven snapshot in chunks (`replica::transfer`).
+//! After a fixed number of links, a replica signs the hash of its state *with the chain hash*, so a node that installs
+//! the state can continue the history. A quorum of matching votes makes the checkpoint stable, and the replica discards
+//! the links and the log before it. A lagging node fetches the proven snapshot in chunks (`replica::transfer`).
 
 use std::sync::Arc;
 
@@ -53,7 +52,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Its words that are not stable yet, once more.
+    /// Repeats this replica's vote for its newest pending checkpoint.
     pub(super) fn say_checkpoint_again(&self, out: &mut Effects) {
         if let Some(made) = self.snapshots.pending.last()
             && let Some((_, signature)) = self.snapshots.votes.said(self.kernel.id, made.checkpoint.sequence)
@@ -84,7 +83,7 @@ impl<R: Rules> Rounds<R> {
         self.early_checkpoints.push((from, sealed, signature));
     }
 
-    /// Counts words that say the same as this replica's own: with the same chain hash.
+    /// Counts a vote that matches one of this replica's pending checkpoints, including the chain hash.
     fn count_checkpoint(&mut self, now: Now, by: NodeId, sealed: Sealed, signature: Signature, out: &mut Effects) {
         if !self.snapshots.pending.iter().any(|made| seal(made) == sealed) {
             return self.ignore(by, Ignored::NotNeeded, out);

@@ -13,7 +13,7 @@ use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, Now};
 
 impl<R: Rules> Rounds<R> {
-    /// Executes the history up to `end`, as far as it is here, and asks for the rest. For one that has stopped.
+    /// On a stopped replica, executes the available history up to `end` and requests the rest.
     pub fn conclude(&mut self, now: Now, end: Option<Mark>, out: &mut Effects) {
         let Some(end) = end.filter(|end| end.sequence > self.committed && self.stopped) else { return };
         if !self.chain.contains(&end)
@@ -40,20 +40,21 @@ impl<R: Rules> Rounds<R> {
         self.committed >= self.low() && end.is_none_or(|end| self.committed >= end.sequence)
     }
 
-    /// Whether all that is executed is durable and applied, and nothing is on its way.
+    /// Whether all executed entries are durable and applied, and nothing is in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.promise().is_none();
         applied && self.snapshots.is_idle()
     }
 
-    /// The newest state that it has in its store, or is on its way there.
+    /// The newest snapshot, durable or being written.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
-    /// Another protocol takes over: it applies and answers clients no more. Returns the requests that wait.
+    /// Hands over to another protocol: this one stops applying entries and answering clients. Returns the pending
+    /// requests.
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
         let waiting = self.kernel.pool.waiting().cloned().collect();
         self.kernel.pool.clear();

@@ -1,7 +1,6 @@
 //! What happened at a replica of the two rounds, and why?
 //!
-//! Typed, in the past tense, with the values that decided. Dropping every one
-//! changes nothing else.
+//! Events are typed, in the past tense, and carry the values that decided them. Dropping them changes no behaviour.
 
 use serde::{Deserialize, Serialize};
 

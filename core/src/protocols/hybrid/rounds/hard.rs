@@ -15,16 +15,16 @@ use crate::protocols::hybrid::history::Stop;
 use crate::storage::Hard;
 use crate::types::{Sequence, Term};
 
-/// All that a replica must not forget apart from its log; in a write, what has changed of it.
+/// A replica's durable state apart from its log. A write holds only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// Its term: it says nothing in earlier ones any more.
+    /// Its term. It takes no part in earlier terms.
     pub term: Term,
     /// Whether its history is the one that the term began with.
     pub rooted: bool,
     /// Whether it has stopped for good.
     pub stopped: bool,
-    /// What it has said then that it holds: it says nothing else after a restart.
+    /// Its stop statement, which must not change after a restart.
     pub statement: Option<Arc<Stop>>,
     /// The last history that it has acknowledged.
     pub accepted: Option<Mark>,
@@ -40,7 +40,7 @@ pub struct HardState {
     pub commit: Option<Arc<Committed>>,
     /// The proof of its stable checkpoint; `None` at the beginning.
     pub stable: Option<Arc<Stable>>,
-    /// In a write: links after this place go.
+    /// In a write: truncate the links after this sequence number.
     pub cut: Option<Sequence>,
     /// The links after the stable checkpoint; in a write, new ones.
     pub links: Vec<Arc<ChainLink>>,

@@ -1,10 +1,9 @@
 //! One link of the hash chain, and its signed part.
 //!
-//! A [`ChainLink`] is a batch with its place and the hash of all before it, so that
-//! one hash names a whole history. A [`Mark`] is a link in a term: what
-//! acknowledgements, votes and certificates speak of. The term of a mark is that
-//! of the leader which had it acknowledged; the link keeps the one in which it
-//! was made. Read `message` next.
+//! A [`ChainLink`] holds a batch, its sequence number and the hash of the preceding history. One hash therefore
+//! identifies a whole history. A [`Mark`] identifies a link in a term; acknowledgements, votes and certificates refer
+//! to marks. A mark has the term of the leader that collected the acknowledgements. A link keeps the term in which it
+//! was created. Read `message` next.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +12,7 @@ use crate::replica::Batch;
 pub use crate::replica::signed::hybrid::Mark;
 use crate::types::{Sequence, Term};
 
-/// One place of the history.
+/// One batch in the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct ChainLink {
@@ -46,7 +45,7 @@ impl From<ChainLink> for Parts {
 }
 
 impl ChainLink {
-    /// A batch that a leader puts behind the history of hash `previous`.
+    /// Creates the link that appends `batch` to the history with hash `previous`.
     #[must_use]
     pub fn new(origin: Term, sequence: Sequence, previous: Hash256, batch: Batch) -> Self {
         let mut hasher = Hasher256::new();

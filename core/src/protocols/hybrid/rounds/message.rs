@@ -1,11 +1,9 @@
 //! Messages and certificates.
 //!
-//! Acknowledgements make two certificates. [`Prepared`]: a quorum has one history
-//! in one term, so nobody else's can be prepared at its places in that term.
-//! [`Committed`]: a quorum *names* such a certificate, each member in that same
-//! term, so every quorum of votes for a later term shows it. Votes, wishes and
-//! leads change the term; the rest is questions and answers, which prove
-//! themselves or promise nothing.
+//! Acknowledgements form two certificates. [`Prepared`] shows that a quorum has one history in one term, so no
+//! conflicting history can be prepared in that term. [`Committed`] shows that a quorum has *named* such a certificate
+//! in that same term, so every quorum of votes for a later term reveals it. Wishes, votes and leads change the term.
+//! The other messages are requests and replies, which carry their own proofs or promise nothing.
 //!
 //! Read `replicate` for the rounds and `terms` for the change.
 
@@ -22,12 +20,12 @@ pub use crate::replica::signed::hybrid::vote_statement;
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
-/// A replica has a history, and names its highest prepare certificate.
+/// An acknowledgement: the signer has this history, and names its highest prepare certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ack {
     /// The history.
     pub mark: Mark,
-    /// What its highest prepare certificate is of.
+    /// The mark of its highest prepare certificate.
     pub named: Option<Mark>,
     /// The signer's signature.
     pub signature: Signature,
@@ -43,18 +41,18 @@ impl Ack {
 /// A prepare certificate: a quorum has one history in one term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
-    /// Which.
+    /// The prepared history.
     pub mark: Mark,
-    /// By voter; each acknowledges this mark, whatever it names.
+    /// Sorted by voter. Each acknowledges this mark and may name any certificate.
     pub acks: Vec<(NodeId, Ack)>,
 }
 
 /// Proof that a history is committed: a quorum names its prepare certificate, in its term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
-    /// Which.
+    /// The committed history.
     pub mark: Mark,
-    /// By voter; each names this mark, whatever it acknowledges itself.
+    /// Sorted by voter. Each names this mark and may acknowledge another.
     pub acks: Vec<(NodeId, Ack)>,
 }
 
@@ -66,7 +64,7 @@ fn is_quorum(acks: &[(NodeId, Ack)], quorum: &Byzantine) -> bool {
 }
 
 impl Prepared {
-    /// Whether a quorum acknowledges it; signatures apart.
+    /// Whether a quorum acknowledges the mark. Does not verify signatures.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine) -> bool {
         self.mark.is_possible()
@@ -74,22 +72,22 @@ impl Prepared {
             && self.acks.iter().all(|(_, ack)| ack.mark == self.mark)
     }
 
-    /// What has to be verified before it is believed.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
     }
 }
 
 impl Committed {
-    /// Whether a quorum names it, signatures apart. `own_term`: only what was named in its own term counts. A node that
-    /// names it later may have voted in between without it.
+    /// Whether a quorum names the mark. Does not verify signatures. With `own_term`, only acknowledgements from the
+    /// mark's term count: a node that names it later may have voted without it in between.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine, own_term: bool) -> bool {
         let names = |ack: &Ack| ack.named == Some(self.mark) && (ack.mark.term == self.mark.term || !own_term);
         self.mark.is_possible() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| names(ack))
     }
 
-    /// What has to be verified before it is believed.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
     }
@@ -98,9 +96,9 @@ impl Committed {
 /// The leader's history grows; without links it is a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Append {
-    /// The leader has what it asks for, itself: it says so as everybody else does.
+    /// The leader's own acknowledgement of the history.
     pub ack: Ack,
-    /// The end of that history, as far as the leader believes that it is missing.
+    /// The last links of that history, which the leader believes the receiver lacks.
     pub links: Vec<Arc<ChainLink>>,
     /// The leader's highest prepare certificate, where it is news.
     pub prepared: Option<Arc<Prepared>>,
@@ -108,7 +106,7 @@ pub struct Append {
     pub committed: Option<Arc<Committed>>,
 }
 
-/// A replica would like another term. No vote.
+/// A replica's request for a new term. It is not a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Wish {
     /// This one or a later one.
@@ -125,7 +123,7 @@ impl Wish {
     }
 }
 
-/// A replica takes part in no term below this one any more, and says what was prepared.
+/// A vote for a term: the replica leaves all lower terms and reports its highest prepare certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The term.
@@ -134,7 +132,7 @@ pub struct Vote {
     pub by: NodeId,
     /// Its highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
-    /// Of `by`.
+    /// The signature of `by`.
     pub signature: Signature,
 }
 
@@ -145,7 +143,7 @@ impl Vote {
         vote_statement(domain, self.term, self.prepared.as_ref().map(|prepared| prepared.mark))
     }
 
-    /// Whether an honest replica may say it, signatures apart.
+    /// Whether an honest replica could send it, ignoring signatures.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine) -> bool {
         let fits = |prepared: &Arc<Prepared>| prepared.mark.term < self.term && prepared.is_enough(quorum);
@@ -164,12 +162,12 @@ impl Vote {
     }
 }
 
-/// How a term begins: its leader goes on from the highest certificate among these. It proves itself.
+/// The proof that starts a term. The leader continues from the highest certificate among the votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lead {
     /// The term.
     pub term: Term,
-    /// Of a quorum, by voter.
+    /// A quorum of votes, sorted by voter.
     pub votes: Vec<Arc<Vote>>,
 }
 
@@ -230,7 +228,7 @@ impl Stable {
         root == Some(self) || self.proof.is_proven(quorum)
     }
 
-    /// What has to be verified before it is believed.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let sealed = Sealed { checkpoint: self.proof.checkpoint, chain: self.chain };
         let statement = sealed.statement(domain);
@@ -258,7 +256,7 @@ pub struct StatusReport {
 pub struct Decided {
     /// In order.
     pub links: Vec<Arc<ChainLink>>,
-    /// Of the last of them.
+    /// The commit certificate of the last link.
     pub committed: Arc<Committed>,
 }
 
@@ -267,33 +265,33 @@ pub struct Decided {
 pub enum Message {
     /// Requests of clients for the leader.
     Requests(Vec<Arc<Bundle>>),
-    /// Of the leader.
+    /// From the leader.
     Append(Box<Append>),
     /// For the leader.
     Ack(Box<Ack>),
-    /// Wishes of several, the sender's among them: who sees f+1 joins, no matter which peer sends them.
+    /// Wishes of several replicas, including the sender. A replica joins once it sees f+1. Any peer may forward them.
     Wishes(Vec<(NodeId, Wish)>),
     /// For the term's leader.
     Vote(Arc<Vote>),
     /// The leader's first message of a term, from a node that has it.
     Lead(Arc<Lead>),
-    /// A word for a checkpoint.
+    /// A signed vote for a checkpoint.
     Checkpoint(Box<(Sealed, Signature)>),
-    /// Asks for whatever is missing.
+    /// Reports the sender's progress, so that peers send what it lacks.
     #[serde(rename = "Standing")]
     StatusReport(StatusReport),
-    /// Answers it.
+    /// Answers a status report with committed links.
     Decided(Box<Decided>),
-    /// Answers it where the links are gone.
+    /// Answers a status report if the links are pruned.
     Stable(Box<Stable>),
     /// Asks for the links after a place that lead to this history.
     FetchLinks {
         /// Its chain hash.
         hash: Hash256,
-        /// What is there already.
+        /// The sender has the links up to here.
         after: Sequence,
     },
-    /// Answers it.
+    /// The requested links.
     Links(Vec<Arc<ChainLink>>),
     /// Asks for a part of a snapshot.
     FetchChunk(FetchChunk),
@@ -306,7 +304,7 @@ fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<Claim>) {
 }
 
 impl Message {
-    /// What has to be verified before it is handed in.
+    /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, from: NodeId, claims: &mut Vec<Claim>) {
         match self {
             Self::Requests(bundles) => bundles.iter().for_each(|bundle| bundle.claims(domain.cluster, claims)),

@@ -1,26 +1,22 @@
 //! Two-round replication with Byzantine quorums.
 //!
-//! Raft's shape with certificates: a leader replicates one history, followers
-//! acknowledge it under their signatures, and terms change by wishes and votes
-//! (docs/hybrid.md, 1 and 2). `replicate` has the two rounds and why one is
-//! not enough; `terms` the change of the leader.
+//! The protocol has Raft's shape, with certificates. A leader replicates one history, followers sign acknowledgements,
+//! and wishes and votes change the term (docs/hybrid.md, 1 and 2). `replicate` explains the two rounds and why one is
+//! not enough. `terms` explains leader changes.
 //!
 //! This module does not reuse `raft`. Raft signs nothing, has no hash chain, commits in one round and trusts its
 //! leader. Little would remain without these. It shares batches, the request pool, log time, replies, checkpoints and
 //! state transfer with `pbft` and `hotstuff`.
 //!
-//! Where this implementation makes a choice:
-//! * a place in the history is a batch, so an acknowledgement is one signature a
-//!   batch; entries of the log are made of what is committed, and the log of the
-//!   store is never cut;
-//! * both certificates name one mark exactly: acknowledgements of the same link,
-//!   and acknowledgements that name the same prepare certificate, in its term. A
-//!   certificate of marks that differ would need the links between them as proof;
-//! * leaders take turns by term (`terms`);
-//! * what a replica says is durable before it is said.
+//! Design choices:
+//! * Each position in the history is a batch, so an acknowledgement costs one signature per batch. Only committed
+//!   batches become log entries, so the stored log is never truncated.
+//! * Each certificate covers exactly one mark. Its acknowledgements are of the same link, or name the same prepare
+//!   certificate in its term. A certificate over different marks would need the links between them as proof.
+//! * Leaders rotate by term (`terms`).
+//! * A replica stores each statement before it sends it.
 //!
-//! Left out: reads beside the log, leases, relaxed commands. Members change from
-//! one epoch to the next (`change`).
+//! Left out: reads that bypass the log, leases, relaxed commands. Members change between epochs (`change`).
 
 mod catch_up;
 mod chain;
@@ -135,20 +131,20 @@ pub struct Rounds<R: Rules = AllOn> {
 
     timers: Timers,
     progress: timers::Progress,
-    /// Who asked where it stands, and who asked for links, and when.
+    /// Rate limits for each peer's status reports and requests for links.
     answered: Pace,
     bodies: Pace,
     has_begun: bool,
 }
 
 impl<R: Rules> Rounds<R> {
-    /// Where what its replicas sign means something.
+    /// The domain in which its replicas sign.
     #[must_use]
     pub fn domain(config: &Config<R>) -> Domain {
         Domain { family: Family::Hybrid, ..config.settings.domain() }
     }
 
-    /// Takes one input and writes down what follows from it: [`Protocol::step`](protocol::Protocol::step).
+    /// Handles one input and records its effects: [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         if self.kernel.signer.is_none() {
             return;
@@ -184,12 +180,12 @@ impl<R: Rules> Rounds<R> {
         self.kernel.signer.is_some().then(|| self.timers.next())
     }
 
-    /// What has to hold before a message is handed in: [`Protocol::claims`](protocol::Protocol::claims).
+    /// Lists the signatures to verify in a message: [`Protocol::claims`](protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         message.claims(&self.kernel.domain, from, claims);
     }
 
-    /// What has to hold before requests are handed in.
+    /// Lists the signatures to verify in a bundle of requests.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<Claim>) {
         bundle.claims(self.kernel.domain.cluster, claims);
     }
@@ -218,7 +214,7 @@ impl<R: Rules> Rounds<R> {
         &self.kernel.log
     }
 
-    /// Whose turn its term is.
+    /// The leader of its term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.leader_of(self.term)

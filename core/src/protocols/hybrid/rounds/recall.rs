@@ -21,8 +21,8 @@ use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Term};
 
 impl<R: Rules> Rounds<R> {
-    /// Starts `node` from what its store holds: [`Protocol::recover`](crate::protocol::Protocol::recover), without
-    /// chance.
+    /// Starts `node` from its store, like [`Protocol::recover`](crate::protocol::Protocol::recover) but without
+    /// randomness.
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings;

@@ -1,18 +1,16 @@
 //! Replication under a correct leader.
 //!
-//! Two pipelined rounds. The leader appends a link and says that it has it; followers acknowledge the history to the
-//! leader. Acknowledgements of a quorum are a *prepare certificate*: it goes out with the next append, and a node that
-//! holds it durably names it in its next acknowledgement. A quorum that names one makes the *commit certificate*, and
-//! replicas apply only after that.
+//! The two rounds are pipelined. The leader appends a link and acknowledges it. Followers send their acknowledgements
+//! to the leader. A quorum of them forms a *prepare certificate*, which the next append carries. A replica that has
+//! stored this certificate names it in its next acknowledgement. A quorum that names it forms the *commit certificate*.
+//! Replicas apply entries only after that.
 //!
-//! One round is not enough. With n = 4 a leader that lies sends A to one
-//! follower and B to two, and B is acknowledged by three; were it committed
-//! then, the next term could hear of A twice (the liar's word among them) and of
-//! B once. With the second round three *hold* the certificate of B, so two of
-//! any three that vote do, and one of these two is honest.
+//! One round is not enough. With n = 4, a lying leader sends A to one follower and B to two, so three replicas
+//! acknowledge B. If B committed now, the next term could see two votes for A (one from the liar) and one for B. After
+//! the second round, three replicas *hold* the certificate of B. Any three voters include two of them, and one of those
+//! is honest.
 //!
-//! What is not done here: a leader sends what it has itself, so its own disk is
-//! in the way of each round, as PBFT's primary's is.
+//! Limitation: the leader sends only what it has stored, so each round waits for its disk, as with PBFT's primary.
 
 use std::sync::Arc;
 
@@ -155,8 +153,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// The leader's own acknowledgement counts once what it speaks of is durable, as it does with everybody else. Where
-    /// others are needed they wait for its disk anyway; a cluster of one would forget what it has committed.
+    /// Counts the leader's own acknowledgements once their links are durable, as for any replica. Followers wait for
+    /// the leader's disk anyway, but a cluster of one could otherwise forget a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
         while let Some((_, ack)) = self.own_acks.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket)) {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {

@@ -20,7 +20,7 @@ const SHOWN: usize = 16;
 /// One place in its history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LinkStatus {
-    /// Which.
+    /// Its sequence number.
     pub sequence: Sequence,
     /// The digest of the history up to here: what acknowledgements are for.
     #[serde(default)]
@@ -71,7 +71,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.domain.instance
     }
 
-    /// What it does.
+    /// The replica's role.
     #[must_use]
     pub fn role(&self) -> Role {
         match self.kernel.signer {
@@ -81,7 +81,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Who leads it: nobody before the term has begun, and nobody once it has stopped.
+    /// The current leader. `None` before the term has started and after the replica has stopped.
     #[must_use]
     pub fn led_by(&self) -> Option<NodeId> {
         self.leader().filter(|_| self.active && !self.is_silent())
@@ -99,7 +99,7 @@ impl<R: Rules> Rounds<R> {
         self.timers.request
     }
 
-    /// What is shown of it.
+    /// The replica's observable status.
     #[must_use]
     pub fn replica(&self) -> Replica {
         Replica {

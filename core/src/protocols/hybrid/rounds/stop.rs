@@ -13,7 +13,7 @@ use crate::rules::Rules;
 use crate::types::Now;
 
 impl<R: Rules> Rounds<R> {
-    /// Stops; what it says then is [`Rounds::statement`], once the write of this step is durable.
+    /// Stops the replica. [`Rounds::statement`] returns its stop statement once this step's write is durable.
     pub fn stop(&mut self, now: Now, out: &mut Effects) {
         if self.stopped || self.kernel.signer.is_none() {
             return;
@@ -33,8 +33,8 @@ impl<R: Rules> Rounds<R> {
         self.stopped
     }
 
-    /// What it holds, under its signature, once it has stopped and the write of that is durable. It says it in these
-    /// words for ever: two different statements of one replica would convict it.
+    /// The signed stop statement, once the replica has stopped and that write is durable. It never changes, because two
+    /// different statements would convict the replica.
     #[must_use]
     pub fn statement(&self) -> Option<Arc<Stop>> {
         self.statement.clone()

@@ -60,12 +60,12 @@ impl Ballots {
 }
 
 impl<R: Rules> Rounds<R> {
-    /// These never lead.
+    /// Excludes these convicted replicas from leading.
     pub fn exclude(&mut self, convicted: &[NodeId]) {
         self.convicted = convicted.to_vec();
     }
 
-    /// Whose turn this term is: nobody's who is convicted, as long as there is anybody else.
+    /// The leader of `term`. The rotation skips convicted voters, unless all are convicted.
     pub(super) fn leader_of(&self, term: Term) -> Option<NodeId> {
         let voters = self.quorum.voters();
         let turn = self.quorum.in_turn(term)?;
@@ -81,7 +81,7 @@ impl<R: Rules> Rounds<R> {
         lead.start().map(|prepared| prepared.mark).filter(|_| self.on(Rule::HybridGoesOnFromHighest))
     }
 
-    /// Wishes for the term after this one, in vain as long as nobody honest does the same.
+    /// Wishes for the next term. The term changes only once f+1 replicas wish for it.
     pub(super) fn wish(&mut self, now: Now, reason: WishReason, out: &mut Effects) {
         let term = self.term.next();
         if self.is_silent() || term > Term::MAX {

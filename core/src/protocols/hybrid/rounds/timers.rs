@@ -1,11 +1,9 @@
 //! Timers.
 //!
-//! The timer runs for the oldest request that waits, and nothing but the
-//! execution of *that* request moves it: heartbeats do not, nor does a leader
-//! that serves its friends alone. It doubles with each term in a row that did
-//! not execute it, up to a cap. A leader whose disk hangs is left like one that has
-//! crashed: all that it says waits for its disk. A second clock asks around for
-//! what is missing.
+//! The timer runs for the oldest pending request, and only the execution of *that* request resets it. Heartbeats do
+//! not, and neither does progress for other clients. The timeout doubles with each consecutive term that fails to
+//! execute the request, up to a cap. A leader whose disk hangs is replaced like a crashed one, because all its messages
+//! wait for its disk. A second timer polls the peers for missing data.
 
 use std::sync::Arc;
 
@@ -80,8 +78,8 @@ impl<R: Rules> Rounds<R> {
         self.kernel.pool.get(&self.timers.awaited?)
     }
 
-    /// How many terms in a row have not executed the oldest request that waits here. Of a change of voters none: its
-    /// leader may wait for calm.
+    /// How many consecutive terms have failed to execute the oldest pending request. Zero for a membership change,
+    /// because a leader may hold that back under threat.
     #[must_use]
     pub fn fruitless_terms(&self) -> u32 {
         let attempts = self.timers.attempts;
