@@ -30,9 +30,8 @@
 //! A log is compacted every 8,192 commands, at a moment when all is quiet, or by
 //! the crate itself where it wants to (quorumscope, sailing, openraft).
 //!
-//! Nobody waits for an answer, except with openraft, which always gives one: a
-//! node says what it has applied, and to whom the client belongs is no question
-//! of the protocol.
+//! The loop awaits no client replies, except with openraft, which always sends them. A node reports what it has
+//! applied. Routing the result to a client is not part of the protocol.
 //!
 //! A commit index reaches the followers as each crate sees fit: with the next
 //! append (quorumscope, raft-io), or by a message of its own (raft, omnipaxos, sailing). The
@@ -40,13 +39,11 @@
 //!
 //! # What openraft's figures mean
 //!
-//! `openraft` is not a state machine that is stepped but a set of tasks that talk
-//! through channels. There is no moment of quiet to drive it to: a batch is sent,
-//! and its answers are awaited. Its figures hold the cost of tasks, channels and
-//! wake-ups, which the others leave to whoever drives them; they are printed
-//! beside the others, and compared with care.
+//! `openraft` is a set of tasks that communicate through channels, so the loop cannot step it until it is idle. The
+//! loop sends a batch and awaits the replies. Its figures include the cost of tasks, channels and wake-ups, which the
+//! other crates leave to the caller. Compare them with care.
 //!
-//! What was measured stands in `docs/performance.md`.
+//! The results are in `docs/performance.md`.
 //!
 //! Read next: `ours`, then a peer, then the program, which prints the tables.
 
@@ -83,7 +80,7 @@ pub trait Cluster {
     /// was told how often when it started.
     fn compact(&mut self) {}
 
-    /// Brings the last commit index to everybody, and says what each node has applied.
+    /// Sends the last commit index to all nodes. Returns what each node has applied.
     fn finish(&mut self) -> Vec<Tally>;
 }
 
@@ -100,7 +97,7 @@ pub struct Contender {
     pub min_nodes: u32,
 }
 
-/// Everybody who takes part; ours first.
+/// All contenders, ours first.
 pub const CONTENDERS: &[Contender] = &[
     Contender { name: "quorumscope", elected: ours::elected, shorter: 1, min_nodes: 1 },
     Contender { name: "raft 0.7", elected: raft_rs::elected, shorter: 1, min_nodes: 1 },
@@ -216,7 +213,7 @@ impl Race {
         self.commands.number - before
     }
 
-    /// Brings everybody to the end.
+    /// Lets all nodes apply the remaining commands.
     ///
     /// # Errors
     /// A node has not applied every command once and in order.

@@ -36,7 +36,8 @@ impl Peers {
             match action {
                 Action::Send { to, message } => self.queue.push_back((to, message)),
                 Action::Apply { command, .. } => self.tallies[position].apply(&command),
-                // The enum is open; what else there is does not occur here: nobody reads, joins or falls behind.
+                // The enum is non-exhaustive. The other variants do not occur here: no node reads, joins or falls
+                // behind.
                 _ => {}
             }
         }

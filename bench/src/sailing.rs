@@ -1,9 +1,8 @@
 //! The crate `sailing-proto` 0.0 in the peer loop: `Endpoint`, driven as its driver's contract says.
 //!
-//! It brings no stores; those here hold everything in memory, complete each
-//! write at once, and lend their entries without copying. Nobody falls behind in
-//! this loop, so no snapshot travels; one that did would stop its node, and the
-//! tally would tell.
+//! The crate has no stores. The stores here keep everything in memory, complete each write at once, and lend their
+//! entries without copying. No node falls behind in this loop, so no snapshot is sent. A snapshot would stop its node,
+//! and the tally would show that.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -53,7 +52,7 @@ struct Log {
 }
 
 impl Log {
-    /// Where the entry at `index` stands; 0 for what is compacted.
+    /// The position of the entry at `index`; 0 if it is compacted.
     fn position(&self, index: u64) -> usize {
         (index.saturating_sub(self.base + 1) as usize).min(self.entries.len())
     }
@@ -116,7 +115,7 @@ impl LogStore for Log {
     }
 }
 
-/// A snapshot was sent although nobody fell behind.
+/// A snapshot was sent although no node fell behind.
 #[derive(Debug)]
 struct SnapshotTravelled;
 

@@ -198,7 +198,7 @@ impl RaftStateMachine<Types> for Machine {
         meta: &SnapshotMeta<NodeId, BasicNode>,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), Failure> {
-        // Nobody falls behind in this loop; a node that did would lack commands, and its tally would tell.
+        // No node falls behind in this loop. One that did would lack commands, and its tally would show that.
         let mut state = locked(&self.0);
         state.applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();

@@ -1,15 +1,15 @@
-//! What do the words of the field mean?
+//! The glossary of technical terms.
 //!
-//! Each has the forms in which it stands in texts and one or two sentences.
-//! `parts::glossary` finds them there and opens them.
+//! Each term has its spellings and a definition of one or two sentences. `parts::glossary` finds the terms in a text
+//! and shows their definitions.
 
-/// A word: its forms, the first as its name, and what it means.
+/// A term: its spellings and its definition. The first spelling is its name.
 pub type Word = (&'static [&'static str], &'static str);
 
-/// The word behind the number in a node.
+/// The glossary entry that explains the number drawn in a node.
 pub const NUMBER: &str = "term";
 
-/// All words.
+/// All glossary entries.
 pub const WORDS: [Word; 51] = [
     (
         &["term", "terms"],

@@ -21,7 +21,7 @@ pub struct Event {
     pub node: Option<NodeId>,
     /// What.
     pub kind: EventKind,
-    /// The same in words.
+    /// The same as text.
     pub text: String,
 }
 

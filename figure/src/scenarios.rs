@@ -1,9 +1,7 @@
 //! Which runs come with the page?
 //!
-//! Scenario files like any other; each says itself what it shows. Some have a
-//! lesson (`lessons`), and the first of them is what a first visit opens on. A
-//! scenario is found by its name, by other words for the same thing, and by the
-//! names that it had before, which older links still have.
+//! They are ordinary scenario files, and each describes itself. Some have a lesson (`lessons`); a first visit opens the
+//! first of these. A lookup matches a scenario's name, its synonyms, and its former names, which older links still use.
 
 use quorumscope_lab::scenario::ProtocolName;
 
@@ -140,7 +138,7 @@ pub fn by_name(name: &str) -> Option<&'static Built> {
     all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
 }
 
-/// What follows in the list. Behind the last lesson stand the scenarios to try things in.
+/// The next scenario in the list. The scenarios for free experiments follow the last lesson.
 #[must_use]
 pub fn after(built: &Built) -> &'static Built {
     all().skip_while(|other| other.id != built.id).nth(1).unwrap_or(&LESSONS[0])
@@ -154,7 +152,7 @@ impl Built {
         ProtocolName::ALL.into_iter().find(runs).unwrap_or(ProtocolName::Raft)
     }
 
-    /// Whether it has each of these words, in a name of its own, of the protocol or of its key.
+    /// Whether each typed word occurs in the scenario's title, synonyms, protocol name or id.
     #[must_use]
     pub fn fits(&self, typed: &str) -> bool {
         let names = format!("{} {} {} {}", self.title, self.also, self.protocol().name(), self.id).to_lowercase();

@@ -219,7 +219,7 @@ impl fmt::Display for Recorded<'_> {
     }
 }
 
-/// A recorded result in words that can stand alone.
+/// A recorded result as self-contained text.
 pub(crate) fn answered(result: &str) -> &str {
     if Recorded::parse(result) == Recorded::Nothing { "no value" } else { result }
 }

@@ -29,7 +29,7 @@ pub struct View {
     pub protocol: String,
     /// Scenario or cluster.
     pub name: String,
-    /// Who votes at first, and where voters change by epochs, now; empty where the stream does not say.
+    /// The initial voters, or the current ones if voters change by epochs; empty if the records do not say.
     pub voters: Vec<NodeId>,
     /// The newest epoch that an honest node has begun, where voters change by epochs.
     pub epoch: u64,
@@ -41,19 +41,19 @@ pub struct View {
     pub messages: LiteMap<(RecordId, u32), MessageView>,
     /// Links that are cut, each in one direction.
     pub cut: BTreeSet<(Endpoint, Endpoint)>,
-    /// Whom the cluster has convicted of lies, as the first honest node to apply that tells it.
+    /// The nodes that the cluster has convicted, as reported by the first honest node to apply each conviction.
     pub convicted: LiteMap<NodeId, ConvictedView>,
     /// What the oracle counts as committed: index to term.
     pub decided: LiteMap<LogIndex, Term>,
     /// Properties that were broken so far.
     pub violations: Vec<Violation>,
-    /// Whether records are missing before the cursor.
+    /// How many records are missing before the cursor. A gap of unknown size counts as one.
     pub gaps: u64,
     /// Whether the run has ended.
     pub ended: bool,
 }
 
-/// What the cluster has decided of a node that has lied.
+/// The conviction of a Byzantine node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConvictedView {
     /// The verdict.
@@ -85,7 +85,7 @@ pub enum Liveness {
 pub struct NodeView {
     /// Whether it reacts.
     pub liveness: Liveness,
-    /// Whether it lies: what it shows of itself says nothing then.
+    /// Whether it is Byzantine. If so, its reported state means nothing.
     pub lies: bool,
     /// How often it has started.
     pub incarnation: Incarnation,
@@ -99,13 +99,13 @@ pub struct NodeView {
     pub base: Base,
     /// Its volatile log, or the durable one while it is down.
     pub log: Vec<Arc<Entry>>,
-    /// What its newest snapshot stands for, durable or not.
+    /// The metadata of its newest snapshot, durable or not.
     pub snapshot: Option<SnapshotMeta>,
     /// The base of the log on its disk.
     pub stored_base: Base,
     /// The log on its disk; it differs from `log` while a truncation or a snapshot is being written.
     pub stored: Vec<Arc<Entry>>,
-    /// What the snapshot on its disk stands for.
+    /// The metadata of the snapshot on its disk.
     pub stored_snapshot: Option<SnapshotMeta>,
     /// Its hard state, durable or not; `None` before the first write.
     pub hard: Option<AnyHard>,
@@ -238,24 +238,24 @@ pub struct OperationView {
     pub attempts: u32,
     /// The node it was last sent to.
     pub to: NodeId,
-    /// What single replicas have told under their signatures, the newest of each.
+    /// The newest signed reply of each replica.
     pub heard: Vec<Heard>,
-    /// When the client made up its mind, and what it believes; `None` while it waits.
+    /// When the client accepted an outcome, and which; `None` while it waits.
     pub told: Option<(Time, Verdict, String)>,
     /// The outcome, if it was answered early.
     pub early: Option<Fate>,
 }
 
-/// What one replica has told a client: no proof, before enough of them tell the same.
+/// One replica's reply to a client. It proves nothing until enough replies match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
     /// The replica.
     pub by: NodeId,
     /// What it says, as people read it.
     pub result: String,
-    /// How many had told the same by then, this one among them.
+    /// How many matching replies the client had by then, including this one.
     pub equal: u32,
-    /// How many have to.
+    /// How many matching replies the client needs.
     pub needed: u32,
 }
 

@@ -1,9 +1,8 @@
 //! How do model, source and components come together?
 //!
-//! The application holds the one model, hands actions to its reducer and
-//! carries the effects out. While time passes it asks for a frame after each
-//! frame; while it stands still nothing runs. `address` has what a link does,
-//! `caption` the line below the picture and what passes over it.
+//! The application holds the model, passes actions to its reducer and executes the effects. During playback it requests
+//! one frame after another; while paused, nothing runs. `address` handles links, and `caption` the line below the
+//! picture and its notices.
 
 use web_sys::{Element, KeyboardEvent};
 use yew::prelude::*;

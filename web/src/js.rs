@@ -236,14 +236,14 @@ pub fn ticked(selector: &str) -> Vec<String> {
     ticked.map(|ticked| ticked.value()).collect()
 }
 
-/// What stands in the one line of text of the form that an event is about.
+/// The value of the text input in the event's form.
 pub fn line(event: &Event) -> String {
     let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
     let line = form.and_then(|form| form.query_selector("input").ok().flatten());
     line.and_then(|line| line.dyn_into::<HtmlInputElement>().ok()).map(|line| line.value()).unwrap_or_default()
 }
 
-/// What stands in the text field of this selector; empty where there is none.
+/// The value of the text field with this selector; empty if there is none.
 #[must_use]
 pub fn text_of(selector: &str) -> String {
     find(selector)
@@ -263,7 +263,7 @@ fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
     // What is done for one event may cause the next: the listener has to be called within itself.
     let listener = Closure::<dyn Fn(Event)>::new(callback).into_js_value();
     for kind in kinds {
-        // A browser that cannot listen shows words as plain text, and each of them is a stop of the Tab key.
+        // If the listener fails, glossary terms show as plain text, and each is a tab stop.
         let _ = document.add_event_listener_with_callback_and_bool(kind, listener.unchecked_ref(), true);
     }
 }
@@ -407,10 +407,10 @@ impl FrameTimes {
     }
 }
 
-/// What a person does with a word that explains itself, or with anything else.
+/// A user's interaction with a glossary term, or with anything else.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Touch {
-    /// The word's place in the glossary; `None` where there is none.
+    /// The term's index in the glossary; `None` if the target is not a term.
     pub word: Option<usize>,
     /// Whether a pointer is only there: it has to rest before something follows.
     pub rests: bool,
@@ -418,12 +418,12 @@ pub struct Touch {
     pub x: f64,
     /// The same.
     pub y: f64,
-    /// Whether it stands above that.
+    /// Whether the tip appears above that point.
     pub above: bool,
 }
 
-/// Calls back when a word is pointed at, gets the focus or is tapped, and when it loses that; with `None` while the
-/// pointer is in the tip. Escape closes the tip and does nothing else. Lasts as long as the page.
+/// Calls back when a glossary term is hovered, focused or tapped, and when that ends. Passes `None` while the pointer
+/// is in the tip. Escape only closes the tip. The listener lives as long as the page.
 pub fn watch_words(callback: Callback<Option<Touch>>) {
     const TIP: &str = ".tip";
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {

@@ -16,7 +16,7 @@ use crate::model::{Action, Model, Notice};
 use crate::parts::search;
 use crate::words::notice as words;
 
-/// What a key stands for.
+/// The command that a key triggers.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// An action.

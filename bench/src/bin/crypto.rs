@@ -1,9 +1,9 @@
-//! What do signatures and hashes cost, and from how many claims on does a batch pay?
+//! The cost of signatures and hashes, and the size at which batch verification pays off.
 //!
-//! `cargo run --release -p quorumscope-bench --bin crypto`: medians of 31 samples, in nanoseconds an operation and in
-//! time that the thread has computed: on the wall, a busy machine would count as a slow curve. Statements have two
-//! numbers and a hash, as a vote has. A batch is of different signers, as a certificate is; beside it stands what the
-//! same claims take one by one. The cheap scheme is the laboratory's, for explorations.
+//! `cargo run --release -p quorumscope-bench --bin crypto` prints medians of 31 samples, in nanoseconds per operation.
+//! It measures the thread's CPU time, because wall time would include other load on the machine. Like a vote, a
+//! statement has two numbers and a hash. Like a certificate, a batch has distinct signers. Each batch is compared with
+//! verifying the same claims one by one. The cheap scheme is the one that the laboratory uses for explorations.
 
 use std::hint::black_box;
 use std::time::Duration;

@@ -99,7 +99,7 @@ impl Led {
     }
 }
 
-/// What somebody answers who takes everything.
+/// The reply of a peer that grants every vote and accepts every append.
 fn answer(message: Message) -> Option<Message> {
     match message {
         Message::PreVote(request) => {

@@ -1,7 +1,7 @@
 //! How does one moment of a run become an SVG document?
 //!
-//! Panels stand one below the other: `cluster`, `logs`, `lanes`. They draw what `scene` lays out, with a `pen`, and
-//! know no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
+//! Panels are stacked vertically: `cluster`, `logs`, `lanes`. They draw what `scene` lays out, with a `pen`, and know
+//! no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
 //! number of them can share a page.
 
 mod cluster;
@@ -131,7 +131,7 @@ impl Look {
         self.chosen().map(move |(panel, height)| (panel, Size { height: height * scale, ..size }))
     }
 
-    /// Where the nodes of a view stand; `None` without the cluster panel.
+    /// The positions of a view's nodes; `None` without the cluster panel.
     #[must_use]
     pub fn layout(&self, view: &View) -> Option<Layout> {
         self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| cluster::layout(view, size))

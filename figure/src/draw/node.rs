@@ -77,7 +77,7 @@ fn badges(pen: &mut Pen, shape: &NodeShape, radius: f64) {
     }
 }
 
-/// Name and role stand outside the ring: beside the node if there is room, or else above or below it.
+/// Draws name and role outside the ring: beside the node if there is room, otherwise above or below it.
 fn label(pen: &mut Pen, shape: &NodeShape, layout: &Layout) {
     let (at, gap, name) = (shape.place, layout.radius + 15.0, shape.id.to_string());
     let count = layout.nodes().count();

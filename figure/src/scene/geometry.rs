@@ -154,7 +154,7 @@ pub fn arc(center: Point, radius: f64, fraction: f64) -> String {
 /// group. `None` where there is nothing to enclose.
 #[must_use]
 pub fn hull(centers: &[Point], radius: f64) -> Option<String> {
-    /// Corners of the polygon that stands for a circle: enough to look round.
+    /// Corners of the polygon that approximates a circle: enough to look round.
     const CORNERS: u32 = 24;
     let mut rim: Vec<Point> = Vec::with_capacity(centers.len() * CORNERS as usize);
     for center in centers {

@@ -1,8 +1,7 @@
-//! Where do lanes, messages and steps stand in a space-time diagram?
+//! The layout of a space-time diagram.
 //!
-//! A lane for each client and node, from top to bottom; time goes to the right.
-//! The window of time stands still while the cursor moves through its middle,
-//! and jumps on by half of itself, so that lines can be read while time passes.
+//! Each client and node has a horizontal lane, and time runs to the right. The time window stays fixed while the cursor
+//! moves through its middle, then jumps by half its width. This keeps the lines readable during playback.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
@@ -18,9 +17,9 @@ use super::ruler::Ruler;
 pub const ROW: f64 = 19.0;
 /// So many rows of steps have room.
 pub const ROWS: usize = 2;
-/// Above the rows stand the legend and the buttons; on a phone they have rows of their own.
+/// The height of the legend and the buttons above the lanes. On a phone they have separate rows.
 const LEGEND: f64 = 46.0;
-/// Below the lanes stand the labels of time.
+/// The height of the time labels below the lanes.
 const FOOT: f64 = 34.0;
 /// Below this width the diagram is a phone's.
 const NARROW: f64 = 560.0;
@@ -33,7 +32,7 @@ pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
     (from, from + span)
 }
 
-/// Where everything stands.
+/// The geometry of the diagram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
     /// The whole drawing.
@@ -136,7 +135,7 @@ impl Frame {
         let at = |time: Micros, share: f64| Point::new(self.x(time), above + (below - above) * share);
         let (to, lost, open) = match flight.end {
             End::Arrived(at_time) => (at(at_time.0 as f64, 1.0), false, false),
-            // Where it is lost nobody knows; half way is drawn.
+            // The point of loss is unknown, so the line ends halfway.
             End::Lost(lost, _) => (at((lost.0 as f64).max(departed + self.width_of(7.0)), 0.5), true, false),
             End::OnItsWay(Some(arrives)) => (at(arrives.0 as f64, 1.0), false, true),
             End::OnItsWay(None) => (at(self.ruler.to.max(departed), 0.5), false, true),

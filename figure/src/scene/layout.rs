@@ -1,9 +1,7 @@
-//! Where do nodes and clients stand?
+//! The positions of nodes and clients.
 //!
-//! Up to nine nodes stand on an ellipse that fills the stage below the legend,
-//! the first at the top; more stand in rows. Clients stand
-//! at the left and right edges. A node's label stands outside the ring, where no
-//! lane runs.
+//! Up to nine nodes lie on an ellipse that fills the stage below the legend, with the first at the top. Larger clusters
+//! use rows. Clients are at the left and right edges. A node's label is outside the ring, clear of the lanes.
 
 use core::f64::consts::{FRAC_PI_2, TAU};
 use litemap::LiteMap;
@@ -53,7 +51,7 @@ impl Anchor {
     }
 }
 
-/// The place of everything that stands.
+/// The positions of all static elements.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
     /// The stage.
@@ -71,7 +69,7 @@ pub struct Layout {
 /// More nodes than this do not read as a ring.
 pub const RING_LIMIT: usize = 9;
 
-/// Free pixels at the foot of the stage: the line that says what to try stands below it.
+/// Free pixels at the bottom of the stage. The hint line is below the stage.
 const MARGIN: f64 = 4.0;
 
 /// How far what belongs to a node reaches below its circle: its disk, and on a phone its label.
@@ -105,7 +103,7 @@ impl Layout {
         let radius = (short * if low { 0.095 } else { 0.078 }).clamp(19.0, 46.0) * crowd;
         let (top, bottom) = (head(size), MARGIN);
         let angle = |index: usize| -FRAC_PI_2 + TAU * index as f64 / nodes.len().max(1) as f64;
-        // With an even number a node stands at the very bottom, with an odd one the lowest two stand higher.
+        // With an even count, one node is at the very bottom. With an odd count, the lowest two are higher.
         let lowest = (0..nodes.len()).map(|index| sin(angle(index))).fold(0.0, f64::max);
         let highest = top + radius * 0.9;
         let reach_y = ((size.height - bottom - radius - foot(narrow) - highest) / (1.0 + lowest)).max(46.0);
@@ -114,14 +112,14 @@ impl Layout {
         let reach_x = (size.width / 2.0 - side).min(reach_y * if low { 1.9 } else { 1.28 }).max(60.0);
         let place = |index: usize| {
             if nodes.len() > RING_LIMIT {
-                // The legend stands above all of them.
+                // The legend is above all rows.
                 return in_rows(index, nodes.len(), size, top.max(44.0), bottom + foot(narrow));
             }
             let angle = angle(index);
             Point::new(center.x + reach_x * cos(angle), center.y + reach_y * sin(angle))
         };
         let places: Vec<Point> = (0..nodes.len()).map(place).collect();
-        // Timer and halo stand round the circle.
+        // Leave room for the timer and the halo around the circle.
         let radius = radius.min(closest(&places) / 3.2);
         let client_radius = if narrow { 12.0 } else { 15.0 };
         let client_place = |index: usize| client_place(index, clients.len(), size, client_radius);
@@ -140,7 +138,7 @@ impl Layout {
     pub fn compact(size: Size, nodes: &[NodeId], clients: &[ClientId]) -> Self {
         let radius = (size.width * 0.066).min(size.height * 0.082).min(40.0);
         let (side, foot) = if size.width < NARROW { (56.0, 42.0) } else { (150.0, 20.0) };
-        // With an even number, a node stands at the very bottom and its label below it.
+        // With an even count, one node is at the very bottom, with its label below it.
         let foot = if nodes.len().is_multiple_of(2) || nodes.len() > RING_LIMIT { 32.0 } else { foot };
         let angles = (0..nodes.len()).map(|index| -FRAC_PI_2 + TAU * index as f64 / nodes.len() as f64);
         let highest = radius + 34.0;
@@ -166,13 +164,13 @@ impl Layout {
         self.size.width >= NARROW
     }
 
-    /// Whether there is little height: names stand beside all nodes, and buttons have no words.
+    /// Whether the stage is low: all names go beside their nodes, and buttons have no text.
     #[must_use]
     pub fn is_low(&self) -> bool {
         self.size.width >= NARROW && self.size.height < LOW
     }
 
-    /// Where a node stands.
+    /// A node's position.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<Point> {
         self.nodes.get(&node).copied()
@@ -188,8 +186,8 @@ impl Layout {
         self.clients.iter().map(|(client, place)| (*client, *place))
     }
 
-    /// Where the words below a node's name stand and how they are aligned; `None` where there is no room for any. On a
-    /// phone they stay within the stage: `letters` of them are about so wide.
+    /// The position and alignment of the text below a node's name; `None` if there is no room. On a phone, `letters`
+    /// gives the text's approximate width, to keep it within the stage.
     #[must_use]
     pub fn words(&self, place: Point, letters: usize) -> Option<(Point, Anchor)> {
         /// Pixels of a letter on a phone.
@@ -199,7 +197,7 @@ impl Layout {
             return Some((Point::new(name.x, name.y + 17.0), anchor));
         }
         let half = letters as f64 * LETTER / 2.0 + 3.0;
-        // Words that are wider than their node reach outwards: further in, other nodes stand.
+        // Shift text that is wider than its node outwards, away from the other nodes.
         let outwards = (half - self.radius - 8.0).max(0.0);
         let shift = match place.x - self.center.x {
             right if right > self.radius => outwards,
@@ -210,7 +208,7 @@ impl Layout {
         (self.nodes.len() <= RING_LIMIT).then_some((Point::new(x, name.y + 12.0), anchor))
     }
 
-    /// Where one end of a link stands, and how large it is.
+    /// The position and radius of one end of a link.
     #[must_use]
     pub fn endpoint(&self, endpoint: Endpoint) -> Option<(Point, f64)> {
         match endpoint {
@@ -226,7 +224,7 @@ impl Layout {
         Some(Lane::between(a, a_radius, b, b_radius))
     }
 
-    /// Where the label of a node at `place` stands: outside the ring.
+    /// The label position for a node at `place`, outside the ring.
     #[must_use]
     pub fn label(&self, place: Point) -> (Point, Anchor) {
         let beside = (place.x - self.center.x).abs() > self.radius;
@@ -234,8 +232,8 @@ impl Layout {
         let in_rows = self.nodes.len() > RING_LIMIT;
         let low = self.is_low();
         if self.size.width < NARROW || in_rows {
-            // In the lower half words stand below their node, in the upper half above it: on the other side, those of
-            // one node would stand in the ring of the next.
+            // Labels go below their node in the lower half and above it in the upper half. On the other side they would
+            // overlap the next node's ring.
             let above = !in_rows && place.y <= self.center.y + 1.0;
             let y = if above { place.y - gap - 7.0 } else { place.y + self.radius + 39.0 };
             (Point::new(place.x, y), Anchor::Middle)
@@ -249,13 +247,13 @@ impl Layout {
     }
 }
 
-/// Distance of the two nodes that stand closest.
+/// The smallest distance between two nodes.
 fn closest(places: &[Point]) -> f64 {
     let pairs = places.iter().enumerate().flat_map(|(index, a)| places[index + 1..].iter().map(|b| a.distance(*b)));
     pairs.fold(f64::INFINITY, f64::min)
 }
 
-/// Clients stand at both edges, the first lowest.
+/// Places clients at both edges, from the bottom up.
 fn client_place(index: usize, count: usize, size: Size, radius: f64) -> Point {
     let narrow = size.width < NARROW;
     let edge = if narrow { 24.0 } else { 46.0 };
@@ -267,7 +265,7 @@ fn client_place(index: usize, count: usize, size: Size, radius: f64) -> Point {
 }
 
 fn in_rows(index: usize, count: usize, size: Size, top: f64, bottom: f64) -> Point {
-    // Fewer rows than would make squares: disk and label stand below each node.
+    // Use fewer rows than a square grid would, because disk and label need room below each node.
     let share = if size.width < NARROW { 0.5 } else { 0.8 };
     let rows = ((count as f64 * size.height / size.width).sqrt() * share).round().max(1.0);
     let columns = (count as f64 / rows).ceil();
@@ -339,7 +337,7 @@ mod tests {
 
     #[test]
     fn on_a_phone_the_words_of_a_node_stand_in_no_other_nodes_ring() {
-        /// Of words: pixels above and below the line that they stand on.
+        /// How far text reaches above and below its baseline, in pixels.
         const REACH: (f64, f64) = (9.0, 3.0);
         for height in [340.0, 400.0, 440.0, 490.0] {
             for count in 2..=7 {

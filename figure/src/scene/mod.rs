@@ -1,4 +1,4 @@
-//! What stands where at one instant?
+//! The layout of one instant of a run.
 //!
 //! Pure functions of a view, a time and a size, shared by the page and by figures. `geometry` has the curves, `glyph`
 //! the outlines, and `layout` places nodes and clients. `ring` returns the shapes that rest, `motion` those that move.

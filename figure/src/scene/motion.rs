@@ -1,9 +1,7 @@
 //! What moves on the stage between two events?
 //!
-//! Messages along their lanes, timers that shrink, marks that fade. Each is a
-//! pure function of the view and of the time on the cursor; `ring` has what
-//! rests. With reduced motion a message stands still in three places on its way
-//! instead of travelling.
+//! Messages travel along their lanes, timers shrink, and marks fade. Each is a pure function of the view and the
+//! cursor's time. `ring` has the static shapes. With reduced motion, a message jumps between three fixed positions.
 
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId};
@@ -16,8 +14,8 @@ use super::layout::Layout;
 /// A time on the cursor in microseconds; fractions of one matter at low speed.
 pub type Micros = f64;
 
-/// Where a message is drawn while nobody knows when it will arrive: it creeps
-/// towards the receiver as if the way took this long, and stops short of it.
+/// The assumed flight time of a message whose arrival time is unknown. The message moves towards the receiver at this
+/// pace and stops short of it.
 const USUAL_FLIGHT: Micros = 10_000.0;
 
 /// The part of the way that a message of unknown arrival covers at most.
@@ -28,7 +26,7 @@ const STOPS_SHORT: f64 = 0.9;
 pub enum Pace {
     /// It travels.
     Smooth,
-    /// It stands in a few places one after the other (`prefers-reduced-motion`).
+    /// It jumps between a few fixed positions (`prefers-reduced-motion`).
     Steps,
 }
 

@@ -29,7 +29,7 @@ pub fn hue(term: Term) -> u64 {
     if turn == 0 { 0 } else { (turn - 1) % HUES + 1 }
 }
 
-/// A node as it stands.
+/// The static shape of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeShape {
     /// Which.
@@ -54,7 +54,7 @@ pub struct NodeShape {
     pub threat: Option<ThreatFace>,
     /// Its term; the durable one while it is down.
     pub term: Term,
-    /// That in words: `term 3`, `epoch 1, view 0`.
+    /// The same as text: `term 3`, `epoch 1, view 0`.
     pub when: String,
     /// A dot a voter while it asks for votes; empty otherwise.
     pub votes: Vec<VoteDot>,

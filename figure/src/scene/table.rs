@@ -53,7 +53,7 @@ pub struct Row {
 /// A snapshot on its way, in the place of the cells that it will fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arriving {
-    /// How many cells stand before it.
+    /// How many cells precede it.
     pub after: usize,
     /// How many cells it takes the place of.
     pub cells: usize,

@@ -1,10 +1,9 @@
-//! What is the second copy of a twin?
+//! The second copy of a twin.
 //!
-//! The honest protocol once more, under the same key, with a store and a machine
-//! of its own. Its executor does everything at once: a liar waits for no disk.
-//! Its clock is a little ahead, so that what the two copies propose differs even
-//! where both have heard the same. Nothing of it is recorded but what it says:
-//! nodes are judged by what they hold, and what a liar holds is no matter.
+//! It is another instance of the honest protocol with the same key, and its own store and state machine. Its executor
+//! completes every effect at once, because a liar does not wait for its disk. Its clock is slightly ahead, so the two
+//! copies propose different values even after the same inputs. Only its messages are recorded, because the checkers
+//! ignore a liar's state.
 
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
-//! How does a replica lie in a later epoch than the first?
+//! Byzantine behaviour in epochs after the first.
 //!
-//! As in the first: its tricks pass through to the instance of the epoch, in the
-//! domain and among the voters of that one. With `forge` it also shows proofs
-//! that nobody else has signed, and votes for states that never were; with
-//! `other-cluster` it signs its vote for another cluster.
+//! A liar applies its tricks to the current epoch's instance, with that epoch's domain and voters. With `forge` it also
+//! sends proofs that no other replica has signed, and votes for states that never existed. With `other-cluster` it
+//! signs its vote for another cluster.
 
 use std::sync::Arc;
 

@@ -88,7 +88,7 @@ pub(super) fn pass<P: Deceive>(
     }
 }
 
-/// Lies that everybody must hear in full, or they lead to nothing.
+/// Tricks that work only if the liar applies them to every message.
 fn is_always_told(trick: Trick) -> bool {
     matches!(
         trick,

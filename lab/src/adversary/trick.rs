@@ -1,7 +1,6 @@
 //! The list of tricks.
 //!
-//! A scenario names them, an exploration draws them, and a counter of each name
-//! says how often it was done.
+//! A scenario names tricks, and an exploration draws them. A coverage counter for each trick records how often it ran.
 
 use crate::protocols::ProtocolName;
 
@@ -31,32 +30,32 @@ macro_rules! tricks {
 }
 
 tricks! {
-    /// Two copies of the honest node under one key, each of which talks to one side of the others: equivocation in
+    /// Runs two honest copies with one key. Each copy talks to one part of the cluster, so the node can equivocate in
     /// every phase of every protocol ("Twins: BFT Systems Made Robust", Bano et al. 2021).
     Twins = "twins",
-    /// Some hear nothing of it.
+    /// Withholds its messages from its victims.
     Withhold = "withhold",
-    /// What it says comes late.
+    /// Delays some messages.
     Delay = "delay",
-    /// What it said long ago comes again.
+    /// Sends old messages again.
     Replay = "replay",
-    /// What it says is signed for another cluster.
+    /// Signs its messages for another cluster.
     OtherCluster = "other-cluster",
-    /// Bytes are flipped on the way.
+    /// Flips bits in some messages.
     Corrupt = "corrupt",
-    /// What it says comes many times.
+    /// Sends some messages many times.
     Repeat = "repeat",
-    /// It says nothing at all.
+    /// Sends nothing.
     Silent = "silent",
-    /// Requests of a client are not taken.
+    /// Ignores a client's requests.
     Censor = "censor",
-    /// Views far ahead.
+    /// Claims views far ahead.
     Inflate = "inflate",
-    /// Certificates with made-up signatures of others.
+    /// Sends certificates with forged signatures of other nodes.
     Forge = "forge",
-    /// Clients are told other results than came out.
+    /// Sends false results to clients.
     FalseReply = "false-reply",
-    /// PBFT: a view change that says nothing of what was prepared. Hybrid: votes and stop statements too.
+    /// PBFT: a view change that omits what was prepared. Hybrid: votes and stop statements too.
     HidePrepared = "hide-prepared",
     /// PBFT: a new view that does not follow from its view changes.
     FalseNewView = "false-new-view",
@@ -66,19 +65,19 @@ tricks! {
     BadParent = "bad-parent",
     /// HotStuff: votes for two blocks of one view.
     VoteTwice = "vote-twice",
-    /// HotStuff: a vote for whatever is proposed.
+    /// HotStuff: a vote for every proposal.
     VoteAll = "vote-all",
-    /// HotStuff: a leader's block that follows nothing, and a certificate of it with made-up signatures.
+    /// HotStuff: a leader's block that extends the genesis block, and a certificate for it with forged signatures.
     ForgeRival = "forge-rival",
-    /// HotStuff: the same with a certificate that names the liar alone, as often as it takes.
+    /// HotStuff: the same, with a certificate that repeats the liar's signature to reach a quorum.
     SignThrice = "sign-thrice",
     /// HotStuff: an old certificate under the number of a later view.
     Rename = "rename",
     /// HotStuff: a block stamped with the beginning of time.
     FalseTime = "false-time",
-    /// Hybrid: something else than stop statements is ordered where PBFT is to begin.
+    /// Hybrid: orders something other than stop statements at the start of PBFT.
     FalseOpening = "false-opening",
-    /// Hybrid: PBFT is said to have ended, with a state in which nothing has happened.
+    /// Hybrid: claims that PBFT has ended, with a state in which nothing has happened.
     FalseEnd = "false-end",
 }
 

@@ -1,11 +1,9 @@
 //! Blocks: operations on a key that must be adjacent in a linearization.
 //!
-//! Where only one operation wrote a value, all operations that saw the value
-//! stand between that write and the next: first the gets, then the one set or
-//! delete that answered it (Gibbons and Korach, "Testing Shared Memories", 1997,
-//! call them a cluster). That set or delete writes the next value, whose gets
-//! follow in turn. Such a chain is one *block*. What is left to decide is the
-//! order of blocks: few, where values are rarely written twice.
+//! If only one operation wrote a value, all operations that saw the value lie between that write and the next. The gets
+//! come first, then the one set or delete that returned the value (Gibbons and Korach, "Testing Shared Memories", 1997,
+//! call this a cluster). That set or delete writes the next value, whose gets follow in turn. Such a chain is one
+//! *block*. The search only has to order the blocks, which are few if values are rarely written twice.
 
 use quorumscope_core::types::Wall;
 
@@ -14,7 +12,7 @@ pub(super) type Text = u32;
 
 /// The key has no value.
 pub(super) const NOTHING: Text = 0;
-/// Some value that nobody saw.
+/// A value that no client observed.
 pub(super) const UNSEEN: Text = Text::MAX;
 /// When a value without a time to live expires.
 pub(super) const NEVER: Wall = Wall(u64::MAX);
@@ -57,7 +55,7 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// What is true before anybody asks: the key has no value.
+    /// The initial state: the key has no value.
     pub(super) const START: Self = Self {
         found: None,
         leaves: Some(Value { text: NOTHING, until: NEVER }),

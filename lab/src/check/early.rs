@@ -1,10 +1,9 @@
 //! The outcomes of commands that were answered early.
 //!
-//! An early answer names index and term. The oracle's commits judge it: it is
-//! *safe* once the request is committed, at that index or anywhere else (a copy
-//! of it may have reached another leader), and *lost* once another entry is
-//! committed at that index and the request nowhere. Until then it is open. A
-//! late copy makes what was lost safe again, never the other way round.
+//! An early answer names an index and a term. The oracle's commits decide its outcome. It is *safe* once the request is
+//! committed at any index (a copy may have reached another leader). It is *lost* once another entry is committed at
+//! that index and the request is committed nowhere. Until then it is open. A late copy can make a lost request safe,
+//! but a safe request is never lost.
 //!
 //! Losing such a command is not a violation. For `linearizable`, the operation stays open until its result arrives.
 
@@ -17,7 +16,7 @@ pub type Name = (ClientId, RequestNumber);
 
 /// What the oracle counts as committed.
 pub trait Committed {
-    /// Whose request is committed at this index; the protocol's own entries are nobody's.
+    /// The request committed at this index; `None` for the protocol's own entries.
     fn name_at(&self, index: LogIndex) -> Option<Name>;
 
     /// The last committed index.
@@ -52,7 +51,7 @@ pub struct EarlyAnswers {
 }
 
 impl EarlyAnswers {
-    /// A client was told that its request stands at `index` in the log of the leader of `term`.
+    /// Records an early answer: the leader of `term` has appended the request at `index`.
     pub fn told(&mut self, name: Name, index: LogIndex, term: Term, committed: &dyn Committed) -> Option<Judged> {
         self.open.insert(name, (index, term));
         let there = committed.name_at(index)?;
@@ -71,7 +70,7 @@ impl EarlyAnswers {
         found.into_iter().chain(names.into_iter().filter_map(|name| self.settle(name, there, committed))).collect()
     }
 
-    /// Judges an open one, where `there` is committed in its place or is the request itself.
+    /// Judges an open answer. `there` is the request committed at its index, or the request itself.
     fn settle(&mut self, name: Name, there: Name, committed: &dyn Committed) -> Option<Judged> {
         let place = self.open.remove(&name)?;
         if name == there || committed.holds(name) {

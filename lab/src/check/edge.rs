@@ -1,12 +1,11 @@
-//! Does an edge hold its part of the state, all of it and nothing else?
+//! The check that an edge holds exactly its part of the state.
 //!
-//! For each edge, the machine that has applied all committed entries as far as
-//! the edge has: the entries are the oracle's, with their bodies, and the part is
-//! what the committed configuration at that index says. What the edge was sent,
-//! and which snapshot it began with, plays no role here.
+//! For each edge, a reference machine applies the oracle's committed entries, with their bodies, up to the edge's
+//! index. The committed configuration at that index defines the edge's part. The check does not depend on the messages
+//! or the snapshot that the edge received.
 //!
-//! Forward it costs each entry once; an edge that starts again from an older
-//! snapshot is followed from the first entry on.
+//! The reference machine applies each entry once. If the edge restarts from an older snapshot, the machine replays from
+//! the first entry.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::any::AnyMachine;
@@ -17,7 +16,7 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use super::oracle::{Decided, Finding, position};
 use super::property::EDGE_STATE;
 
-/// The whole state at the index where an edge stands.
+/// The full state at an edge's applied index.
 #[derive(Clone, Debug)]
 pub(super) struct Shadow {
     through: LogIndex,

@@ -1,7 +1,7 @@
-//! What did clients do and see?
+//! The history of client operations.
 //!
-//! Each operation with its invocation, its answer, and the log time at which it
-//! took effect. `linearizable` looks for an order that explains them.
+//! It records each operation's invocation, its answer, and the log time at which it took effect. `linearizable`
+//! searches for an order that explains them.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(super) struct Invoked {
     pub(super) at: Time,
     /// The log time at which it took effect, once that is known.
     pub(super) log_time: Option<Wall>,
-    /// When its client heard of its entry, whatever the answer was.
+    /// When the client learned that its entry was applied, regardless of the result.
     pub(super) heard: Option<Time>,
     pub(super) outcome: Outcome,
 }
@@ -50,8 +50,8 @@ impl History {
         Arc::make_mut(&mut self.operations).push(invoked);
     }
 
-    /// It took effect, or was read, at this log time. Returns whether it had before, which then counts; `None` where
-    /// no client asked for it.
+    /// Records the log time at which the operation took effect or was read. Returns whether it already had a log time,
+    /// which it then keeps; `None` if no client invoked it.
     pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: Wall) -> Option<bool> {
         let asked = self.find(client, number)?;
         let known = self.operations.get(asked)?.log_time.is_some();
@@ -61,7 +61,7 @@ impl History {
         Some(known)
     }
 
-    /// The client heard that the entry was applied, whatever it may believe now.
+    /// Records that the client learned that its entry was applied, regardless of the result.
     pub fn heard(&mut self, at: Time, client: ClientId, number: RequestNumber) {
         if let Some(asked) = self.find(client, number) {
             Arc::make_mut(&mut self.operations)[asked].heard = Some(at);

@@ -1,18 +1,14 @@
 //! The linearizability checker.
 //!
-//! Each operation must take effect at one instant between its invocation and
-//! its answer (Herlihy and Wing). A history is linearizable exactly if its part
-//! on each key is, so every key is judged by itself. Sets and deletes answer the
-//! value before them, so most operations have one place only: `block` joins them,
-//! and `order` searches for an order of what is left. Where no value is written
-//! twice, hundreds of operations that overlap are decided in a few steps each.
+//! Each operation must take effect at one instant between its invocation and its answer (Herlihy and Wing). A history
+//! is linearizable exactly if its part on each key is, so each key is checked separately. Sets and deletes return the
+//! previous value, so most operations have only one possible position. `block` joins those, and `order` searches for an
+//! order of the blocks. If no value is written twice, hundreds of overlapping operations take a few steps each.
 //!
-//! Log time is part of the model: each operation took effect at the log time of
-//! its entry, or of the last entry applied where it was read, and log time never
-//! falls along the order. A value with a time to live is there before that time
-//! has passed and gone from then on, so one that goes too early or too late has
-//! no order. Where a log time is not known (nobody looked at the commits), such a
-//! value may go at any time after its write was asked for.
+//! Log time is part of the model. A write takes effect at the log time of its entry, and a read at that of the last
+//! applied entry. Log time never decreases along the order. A value with a time to live exists until exactly that time
+//! has passed, so a value that expires too early or too late has no valid order. If a log time is unknown (the commits
+//! were not observed), such a value may expire at any time after its write was invoked.
 //!
 //! The other machines' commands are not searched; their replicas are compared.
 //!
@@ -20,9 +16,8 @@
 //! may take effect at any time after its invocation, or never. Only a refusal
 //! before anything was appended means that it did not happen.
 //!
-//! Where the same values are written again and again, the search may need
-//! exponentially many steps (Gibbons and Korach). Out of budget it is *undecided*:
-//! neither good nor bad, and callers say so.
+//! If the same values are written repeatedly, the search may need exponentially many steps (Gibbons and Korach). When
+//! the budget runs out, the result is *undecided*, and callers report it as neither a pass nor a failure.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +45,8 @@ pub enum Verdict {
     Undecided,
 }
 
-/// Searches for an order, in at most `budget` steps over all keys, and as many again for a sentence where there is none.
+/// Searches for an order in at most `budget` steps over all keys. If there is none, it spends up to as many steps again
+/// on an explanation.
 #[must_use]
 pub fn check(history: &History, budget: u64) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&Invoked>> = BTreeMap::new();
@@ -252,9 +248,9 @@ fn texts_of(invoked: &Invoked) -> impl Iterator<Item = &str> {
     written(invoked).flatten().into_iter().chain(read)
 }
 
-/// Leaves out open operations that nobody can have seen: an open get, and an open set or delete whose value no
-/// answer names. Any order with them explains the answers without them too, as the next operation that was
-/// answered either follows another open one or would have named their value.
+/// Drops open operations that no client can have observed: an open get, and an open set or delete whose value is in no
+/// answer. Any valid order remains valid without them, because the next answered operation either follows another open
+/// one or would have returned their value.
 fn drop_unseen(steps: &mut Vec<Block>, texts: usize) {
     let mut seen = vec![false; texts + 1];
     steps.iter().filter_map(|step| step.found).for_each(|found| seen[block::place(found)] = true);

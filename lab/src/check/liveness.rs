@@ -15,16 +15,16 @@ use crate::view::Violation;
 /// How many of the longest election timeouts a calm Raft cluster may take.
 pub const ELECTION_TIMEOUTS: u64 = 10;
 
-/// How long a calm cluster may take whose nodes may lie: 2f+3 of the longest view timers on the slowest clock, the
-/// client's time before it asks again, and five link delays for each node.
+/// The time that a calm Byzantine cluster may take: 2f+3 of the longest view timers on the slowest clock, the client's
+/// retry delay, and five link delays for each node.
 #[must_use]
 pub fn byzantine_bound(nodes: u32, view_timer: Span, client_retry: Span, link: Span) -> Span {
     let timers = u64::from(2 * faulty(nodes) + 3).saturating_mul(view_timer.0);
     Span(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
 }
 
-/// The same for the hybrid, which may go over to PBFT meanwhile: first an instance decides what that begins with,
-/// within the bound of every instance.
+/// The same for the hybrid, which may switch to PBFT meanwhile. An instance must first decide PBFT's initial state,
+/// within the usual bound of an instance.
 #[must_use]
 pub fn with_a_switch(bound: Span) -> Span {
     Span(bound.0.saturating_mul(2))
@@ -42,15 +42,15 @@ pub struct Calm {
 }
 
 impl Calm {
-    /// When leader and commit must be there.
+    /// The deadline for a leader and a commit.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.begins + self.within
     }
 
-    /// Judges at the deadline: `leader` is the live leader of the highest term now, `history` what clients saw, and
-    /// `waiting` how many of their requests have no answer. `None` where all is well. Where nobody asked and nobody
-    /// waits, nothing is said about progress: that is a finding of another name.
+    /// Checks progress at the deadline. `leader` is the live leader of the highest term, `history` is what clients saw,
+    /// and `waiting` counts their unanswered requests. Returns `None` if the check passes. If no client sent a request
+    /// and none waits, progress is untested, and the violation names a different property.
     #[must_use]
     pub fn judge(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
         let (begins, deadline) = (millis(self.begins), millis(self.deadline()));

@@ -56,7 +56,7 @@ pub struct AfterStep<'a> {
     pub term: Term,
     /// Its log in memory.
     pub log: &'a Log,
-    /// The configuration that acts at it, where members change.
+    /// Its active configuration, if the protocol changes members.
     pub members: Option<&'a Membership>,
 }
 
@@ -91,7 +91,7 @@ dyn_clone::clone_trait_object!(Checks);
 
 /// The checkers of a protocol, fed after each event.
 pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
-    /// A client sends this for the first time or again. Where clients are believed, nobody asks.
+    /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
     fn asked(&mut self, proposal: &Proposal) {
         let _ = proposal;
     }
@@ -126,8 +126,8 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// The node's state at `index` is this: it made a snapshot of it, or installed one.
     fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest);
 
-    /// An edge has applied what goes up to `through`, or restored it, and its state is this. `empty` is the machine
-    /// before the first entry.
+    /// An edge has applied or restored everything up to `through`, and has this state. `empty` is the machine before
+    /// the first entry.
     fn edge(
         &mut self,
         at: Time,

@@ -1,16 +1,14 @@
-//! When is an entry committed, whatever the nodes believe?
+//! The commit oracle: which entries are committed, independent of what the nodes believe.
 //!
-//! An entry of term t is *decided* once a quorum has held it durably, each
-//! member having taken it while its own term was still t, and so is all before
-//! it. A bare count of durable copies is not enough: in Figure 8 of the Raft
-//! paper a majority stores an entry of term 2 after term 3 has begun elsewhere,
-//! and it is lost all the same.
+//! An entry of term t is *decided* once a quorum has held it durably, and each of those members appended it while its
+//! own term was still t. All earlier entries are then decided too. Counting durable copies is not enough: in Figure 8
+//! of the Raft paper, a majority stores an entry of term 2 after term 3 has begun elsewhere, and the entry is still
+//! lost.
 //!
-//! Why the term counts when the entry is *taken*, and not when the disk
-//! confirms it: every vote in a later term is given after that, by a node whose
-//! log holds the entry, so a leader without it cannot be elected; and an answer
-//! that waits for the disk may rightly leave after the node has moved on. What a
-//! crash drops before it is durable was never counted.
+//! The term counts when the node *appends* the entry, not when the disk confirms it. The node casts any vote in a later
+//! term after the append, with the entry in its log, so a candidate without the entry cannot win. Also, a reply that
+//! waits for the disk may correctly leave after the node has moved to a later term. An entry that a crash drops before
+//! it is durable never counts.
 
 use std::ops::Range;
 
@@ -258,7 +256,7 @@ impl Oracle {
     }
 }
 
-/// The terms of what is committed at these positions, for what a snapshot stands for.
+/// The terms of the committed entries at these positions, for the range that a snapshot covers.
 fn covered(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item = Term> {
     positions.map(|position| decided.get(position).map_or(Term(0), |decided| decided.entry.term))
 }
@@ -294,7 +292,7 @@ fn lost_decided(decided: &[Decided], member: &Member, image: Stored<'_>, from: L
     let before = decided.iter().zip(member.held.iter().zip(member.memory.iter())).skip(position(from));
     let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
     let is_lost = |decided: &Decided| {
-        // What stands before the base is in the snapshot, and that is checked by itself.
+        // Entries before the base are in the snapshot, which is checked separately.
         decided.entry.index >= image.base.index && term_in(image, decided.entry.index) != Some(decided.entry.term)
     };
     let (found, _) = kept.find(|(decided, _)| is_lost(decided))?;

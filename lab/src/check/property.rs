@@ -26,13 +26,13 @@ pub const EDGE_STATE: &str = "Edge state";
 pub const LOG_TIME: &str = "Log time passes";
 /// No two honest nodes decide different entries at one index.
 pub const AGREEMENT: &str = "Agreement";
-/// What honest nodes decide was sent by the client that it names.
+/// Every request that honest nodes decide was sent by the client that it names.
 pub const VALIDITY: &str = "Validity";
 /// An honest node decides each index once, in order.
 pub const INTEGRITY: &str = "Integrity";
 /// Whom honest nodes record as convicted has lied.
 pub const NO_HONEST_CONVICTED: &str = "No conviction of the honest";
-/// What clients saw has an order that one store could have followed.
+/// The clients' history has an order that a single store could have followed.
 pub const LINEARIZABILITY: &str = "Linearizability";
 /// After calm there is a leader, and requests commit.
 pub const LIVENESS: &str = "Liveness after calm";

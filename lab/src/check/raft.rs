@@ -1,16 +1,13 @@
 //! Do the five properties of the Raft paper's Figure 3 hold after each event?
 //!
-//! Each is checked where it can first break: Election Safety and Leader
-//! Completeness when a node becomes leader, Leader Append-Only and Log Matching
-//! when a log changes, State Machine Safety when an entry is applied and when a
-//! snapshot is made or installed (states at one index are equal). Beside
-//! them, what nodes believe committed is held against the oracle (`oracle`).
+//! Each property is checked where it can first break. Election Safety and Leader Completeness are checked when a node
+//! becomes leader, Leader Append-Only and Log Matching when a log changes. State Machine Safety is checked when a node
+//! applies an entry, or makes or installs a snapshot (states at one index must be equal). In addition, each node's
+//! commit index is compared with the oracle (`oracle`).
 //!
-//! Log Matching is checked against every entry that any log ever held, not only
-//! against the logs of this moment: an entry, named by index and term, has one
-//! content and one predecessor for ever. That is what the paper's induction
-//! shows, and it costs one look-up an entry. An entry's log time is held against
-//! its one predecessor's in the same way.
+//! Log Matching is checked against every entry that any log ever held. An index and a term identify one content and one
+//! predecessor for ever, as the paper's induction shows. This costs one lookup per entry. An entry's log time is
+//! compared with its predecessor's in the same way.
 
 use litemap::LiteMap;
 use std::sync::Arc;
@@ -55,7 +52,7 @@ pub struct RaftChecks {
     /// By index: every entry that any log ever held.
     seen: Arc<Vec<Vec<FirstCopy>>>,
     execution: Execution,
-    /// The whole state where each edge stands.
+    /// The full state at each edge's applied index.
     edges: LiteMap<NodeId, Arc<Shadow>>,
 }
 
@@ -258,7 +255,7 @@ impl RaftChecks {
     /// The first entry that was committed in an earlier term and that the new leader lacks.
     fn missing_at_leader(&self, node: NodeId, term: Term, log: &Log) -> Option<Finding> {
         let base = log.base().index;
-        // What the leader's log has no longer stands in its snapshot, which is checked where it is written.
+        // Compacted entries are in the leader's snapshot, which is checked when it is written.
         let decided = self.oracle.decided().iter().skip_while(|decided| decided.entry.index < base);
         let mut earlier = decided.take_while(|decided| decided.in_term < term);
         let missing = earlier.find(|decided| log.term_at(decided.entry.index) != Some(decided.entry.term))?;

@@ -48,8 +48,8 @@ impl Default for Bounds {
 }
 
 impl Bounds {
-    /// Of the rules that are off, those that play no part in these worlds: nothing waits for time, members stay, there
-    /// are no snapshots, sessions, reads, leases or transfers, and progress is not judged.
+    /// The disabled rules that cannot affect this search. It has no time, membership changes, snapshots, sessions,
+    /// reads, leases or transfers, and does not check progress.
     pub fn outside(&self) -> impl Iterator<Item = Rule> + use<> {
         let left_out = [
             Rule::ExactlyOnce,

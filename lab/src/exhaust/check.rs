@@ -1,10 +1,8 @@
 //! Do the five properties of the Raft paper's Figure 3 hold in a small world?
 //!
-//! Of the past a state remembers only what the properties speak of: in which
-//! terms a leader was elected, and the log that counts as committed: what a
-//! leader has counted as held by a quorum, or what any node has applied. That is
-//! what nodes believe; the oracle of `crate::check`, which counts for itself,
-//! remembers too much of the past to be part of a state.
+//! A state keeps only the history that the properties need: the terms in which a leader was elected, and the committed
+//! log. An entry counts as committed once a leader has counted a quorum for it or any node has applied it. This is the
+//! nodes' own belief. The independent oracle of `crate::check` keeps too much history to be part of a state.
 
 use quorumscope_core::types::{LogIndex, NodeId};
 

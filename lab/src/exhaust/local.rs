@@ -1,16 +1,13 @@
-//! What is one node with its disk, and what can happen to it?
+//! The state and the transitions of one node with its disk.
 //!
-//! A node's state and all that one input does to it do not depend on the other
-//! nodes. Equal states are kept once, and the outcome of an input is computed
-//! once; a cluster is then a handful of numbers (`cluster`).
+//! A node's reaction to an input does not depend on the other nodes. So equal states are stored once, and the outcome
+//! of each input is computed once. A cluster is then a few numbers (`cluster`).
 //!
-//! Two states are equal where their *projections* are: role, term, vote, leader,
-//! votes, progress, log, commit index, what was applied, disk, and the writes and
-//! messages that wait for it. Left out are times, deadlines, generators, rounds,
-//! incarnations and what waits for clients; tickets count from the last durable
-//! one. Without leases, check-quorum and pre-vote none of that decides anything.
-//! A test holds this up: states with one projection, reached in different ways,
-//! behave alike (`tests`).
+//! Two states are equal if their *projections* are: role, term, vote, leader, votes, progress, log, commit index,
+//! applied entries, disk, and the writes and messages that wait for the disk. The projection omits times, deadlines,
+//! generators, rounds, incarnations and what waits for clients. Tickets count from the last durable one. Without
+//! leases, check-quorum and pre-vote, the omitted fields affect no decision. A test checks that states with the same
+//! projection behave alike, however they were reached (`tests`).
 
 use std::collections::VecDeque;
 
@@ -289,7 +286,7 @@ impl Local {
             u64::from(self.image.format.is_some()),
         ];
         numbers.into_iter().for_each(|number| hash.word(number));
-        // One word a node, at the place of its new name: votes and progress.
+        // One integer per node, indexed by its new name: votes and progress.
         let mut peers = [0; 5];
         for (node, granted) in &status.votes {
             peers[usize::from(name(*node)) - 1] = 1 + u64::from(*granted);

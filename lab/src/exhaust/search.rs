@@ -1,9 +1,8 @@
 //! The search over reachable states.
 //!
-//! Breadth first, level by level, so that the first violation has no shorter
-//! one. Of a state that was seen only its key and the state that it came from are
-//! kept; the path to a violation is walked again from the beginning. The caller
-//! watches time and memory: [`Search::advance`] does a bounded piece of the work.
+//! The search is breadth-first, so the first counterexample is a shortest one. For each visited state it keeps only the
+//! key and the predecessor, and it replays the path to a violation from the start. The caller limits time and memory:
+//! [`Search::advance`] does a bounded amount of work.
 
 use super::bounds::{Bounds, BoundsError};
 use super::check::Finding;

@@ -1,9 +1,8 @@
 //! Fault plans that are likely to expose a disabled rule.
 //!
-//! A guard is seldom alone: others mask its absence, and some need rare faults
-//! at the right moment. Each protocol says per rule what masks it (switched off too) and
-//! how the faults are biased. The witness scenarios prove each rule; a hunt
-//! measures how long blind search takes.
+//! Other rules often mask a missing rule, and some rules matter only after rare, well-timed faults. For each rule, the
+//! protocol lists the masking rules to switch off too, and how to bias the faults. The witness scenarios prove that
+//! each rule is needed. A hunt measures how long a random search takes to find a violation.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::rules::Rule;
@@ -78,7 +77,7 @@ pub(crate) fn forgetful(plan: Plan) -> Plan {
     }
 }
 
-/// One plan for several rules: what each asks for, taken together.
+/// Merges the plans of several rules into one.
 #[must_use]
 pub fn plan_for(rules: &[Rule]) -> Plan {
     let plans = rules.iter().map(|rule| plan(*rule));

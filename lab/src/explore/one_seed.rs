@@ -1,10 +1,9 @@
 //! Running and checking one seed.
 //!
-//! The world checks the protocol's properties after every event; what needs the whole
-//! run is checked here: progress once the calm has lasted long enough, and an
-//! order for what the clients saw. A run that is too short, or whose timeouts are
-//! too close to each other, promises no progress and is not judged for it. A search that ends without an answer is
-//! *undecided*: the run counts as such, and neither as good nor as failed.
+//! The simulator checks the protocol's properties after every event. This module checks those that need the whole run:
+//! progress once the calm has lasted long enough, and linearizability. It skips the progress check if the run is too
+//! short or its timeouts are too close together. If the linearizability search ends without an answer, the run is
+//! *undecided*: it neither passes nor fails.
 
 use quorumscope_core::types::{Digest, Time};
 
@@ -14,7 +13,7 @@ use crate::scenario::{LINEARIZABILITY_BUDGET, Run, Scenario, ScenarioError};
 use crate::sim::{ActiveFaults, Coverage};
 use crate::view::Violation;
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// Properties that were broken, in the order in which they were seen.
@@ -31,7 +30,7 @@ pub struct Outcome {
     pub digest: Digest,
     /// What the run exercised.
     pub coverage: Coverage,
-    /// The faults that stood when the calm had lasted as long as progress may take; `None` where nothing was judged.
+    /// The faults still active at the liveness deadline; `None` if liveness was not checked.
     pub in_calm: Option<ActiveFaults>,
 }
 
@@ -64,7 +63,7 @@ impl Outcome {
     }
 }
 
-/// Carries a scenario out and checks all that can be checked.
+/// Runs a scenario with all checks.
 ///
 /// # Errors
 /// Settings that cannot run.

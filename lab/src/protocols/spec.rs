@@ -240,7 +240,7 @@ impl ProtocolName {
         all
     }
 
-    /// Whether a run of it can switch this rule off: it is one of its own, or of what it shares with others.
+    /// Whether a run of this protocol can switch the rule off. The rule must be its own or a shared one that it uses.
     #[must_use]
     pub fn has(self, rule: Rule) -> bool {
         let family = rule.name().split('.').next();

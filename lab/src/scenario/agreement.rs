@@ -1,10 +1,9 @@
 //! Expectations that compare all members.
 //!
-//! Counted are the live and honest members: where nodes may lie, who votes in the
-//! newest epoch that an honest node has begun, as the clients' directory says; in
-//! Raft voters (while joint, of both halves), learners and observers of the
-//! configuration that acts at the leader, or without one at the node whose log is
-//! the most up to date. Spare, retired and removed nodes do not count.
+//! Only live, honest members count. In Byzantine protocols these are the voters in the clients' directory: those of the
+//! newest epoch that an honest node has begun. In Raft they are the voters (both halves of a joint configuration),
+//! learners and observers of the leader's active configuration. Without a leader, the node with the most up-to-date log
+//! supplies the configuration. Spare, retired and removed nodes do not count.
 
 use quorumscope_core::few;
 use quorumscope_core::membership::Membership;

@@ -1,6 +1,6 @@
 //! Scenario errors.
 //!
-//! One clear line: where, what, and the nearest name that would have been right.
+//! Each error is one line with the location, the problem, and the closest valid name.
 
 use core::fmt;
 use core::ops::Range;

@@ -26,7 +26,7 @@ use crate::view::{OperationView, Violation};
 /// than a second.
 pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 
-/// What is said of clients' operations where that search ended without an answer.
+/// The message for a linearizability search that ended without an answer.
 pub const UNDECIDED: &str =
     "nobody can tell: the search for an order that explains what clients saw ran out of its budget";
 

@@ -1,9 +1,8 @@
 //! Does the run do what is expected of it?
 //!
-//! An expectation for an instant is judged once all that happens in it has
-//! happened; one *by* a time as soon as it holds; one *always* after every event,
-//! and a word in it that matches no node yet says nothing. Whether a fact holds at
-//! this moment is found in `facts`.
+//! An expectation *at* an instant is checked after all events of that instant. One *by* a time passes as soon as it
+//! holds. An *always* expectation is checked after every event, and a selector that matches no node yet does not fail
+//! it. `facts` evaluates a fact at the current moment.
 
 use quorumscope_core::types::Time;
 
@@ -19,7 +18,7 @@ pub struct ExpectationResult {
     pub text: String,
     /// The same as a sentence.
     pub sentence: String,
-    /// Whether it held; `None` while that is open, and where no check could tell.
+    /// Whether it held; `None` while it is open, or if no check could decide it.
     pub held: Option<bool>,
     /// What contradicts it, or when it came true.
     pub detail: String,
@@ -28,7 +27,7 @@ pub struct ExpectationResult {
 }
 
 impl ExpectationResult {
-    /// Whether a check ran out of its budget before it could tell: that is neither good nor bad.
+    /// Whether a check ran out of its budget, so that it neither passed nor failed.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
         self.held.is_none() && self.settled.is_some()

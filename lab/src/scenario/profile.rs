@@ -1,7 +1,6 @@
 //! Which faults does a run of an exploration meet?
 //!
-//! A plan says how many faults of each kind; the seed decides where and when,
-//! which is `draw`'s concern.
+//! A plan gives the number of faults of each kind. `draw` uses the seed to decide where and when they occur.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
@@ -36,7 +35,7 @@ pub enum Profile {
 /// How many nodes of a run lie.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Liars {
-    /// Nobody.
+    /// All nodes are honest.
     #[default]
     None,
     /// At least one, and at most f.
@@ -122,7 +121,7 @@ const WAN_LATENCY: (Span, Span) = (Span::from_millis(50), Span::from_millis(150)
 /// what any node has.
 const MIXED_READS: [Option<ReadHow>; 4] = [None, Some(ReadHow::Index), Some(ReadHow::Lease), Some(ReadHow::Stale)];
 
-/// What a run meets, in numbers; the seed decides the rest.
+/// The workload and the number of faults of a run. The seed decides the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// Operations of all clients together.
@@ -149,7 +148,7 @@ pub struct Plan {
     pub crashes: u32,
     /// How long a crashed node stays down.
     pub downtime: (Span, Span),
-    /// In how many of a hundred crashes and partitions the leader is meant.
+    /// The percentage of crashes and partitions that target the leader.
     pub at_leader_percent: u64,
     /// Of the crashes, how many lose their disk.
     pub lost_disks: u32,
@@ -194,33 +193,32 @@ pub struct Plan {
     pub skews: u32,
     /// Election timers that fire out of turn.
     pub timeouts: u32,
-    /// Wishes that some node may lead.
+    /// Requests to transfer leadership.
     pub transfers: u32,
-    /// How clients read, in turn. A clock that jumps breaks the bound that leases rest on: where clocks jump too,
-    /// a seed has either the one or the other.
+    /// The clients' read modes, assigned in turn. A clock jump breaks the bound that leases rely on, so a seed has
+    /// either lease reads or clock jumps.
     pub reads: [Option<ReadHow>; 4],
     /// After how many tries clients give up, in turn; 0 for never. What was tried without an answer stays unknown.
     pub attempts: [u32; 4],
-    /// What clients write, in turn: whether it may be answered before a quorum has it.
+    /// The clients' write classes, assigned in turn: whether a write may be answered before a quorum has it.
     pub classes: [Class; 4],
     /// The settings of each protocol.
     pub settings: Settings,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
-    /// Whether machine, sessions, times to live, classes, bounds on messages and what makes snapshots are different
-    /// from seed to seed.
+    /// Whether the machine, sessions, times to live, classes, message limits and snapshot triggers vary by seed.
     pub varied: bool,
     /// How many nodes lie.
     pub liars: Liars,
-    /// How all of them lie; each has tricks that are drawn, where this is empty.
+    /// The tricks of all liars. If this is empty, each liar draws its own.
     pub tricks: Vec<Trick>,
-    /// Rules that are off beside those that were asked for, because they would mask what is looked for.
+    /// Additional rules to switch off, because they would mask the violation that the run looks for.
     pub rules_off: Vec<Rule>,
 }
 
 impl Plan {
-    /// The same plan for nodes with another profile of settings: everything takes longer as election timeouts are
-    /// longer, and links are those that the profile is for.
+    /// Adapts the plan to another settings profile. Durations scale with the election timeout, and the links match the
+    /// profile.
     #[must_use]
     pub fn paced(mut self, profile: raft::Profile) -> Self {
         let pace = Pace(profile);

@@ -1,11 +1,11 @@
 //! Which properties can an expectation name?
 //!
-//! Those of the checkers, and the contracts that the world itself holds its
-//! nodes to. Scenarios write them in lower case with hyphens.
+//! The checkers' properties, and the contracts that the simulator enforces on its nodes. Scenarios write them in lower
+//! case with hyphens.
 
 use crate::check::property;
 
-/// Stands for any property.
+/// Matches any property.
 pub const ANY: &str = "any";
 
 /// What the world itself checks.

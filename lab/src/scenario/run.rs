@@ -235,8 +235,8 @@ impl Run {
         }
     }
 
-    /// Lets events happen as long as only the simulation's own checkers look: up to `until`, before the next step, and
-    /// before the next instant that is judged. Where something is looked at after every event, it does nothing.
+    /// Processes events that only the simulation's own checkers observe. Stops at `until`, before the next step, or
+    /// before the next instant with an expectation. Does nothing if the run must check something after every event.
     fn run_unwatched(&mut self, until: Time) {
         if self.finished() || self.judge.is_watching() || !self.lasting.is_empty() || !self.waiting.is_empty() {
             return;
@@ -282,7 +282,8 @@ impl Run {
         Ok(())
     }
 
-    /// How many steps have had their turn, with those that wait for one of them. What is done by hand is the last one.
+    /// How many steps have had their turn, including those that wait for one of them. An interactive step is the last
+    /// of these.
     #[must_use]
     pub fn steps_done(&self) -> usize {
         self.next
@@ -371,7 +372,7 @@ impl Run {
         Ok(())
     }
 
-    /// Treats messages that left since the last look, where a lasting pattern means them.
+    /// Applies the active patterns to the matching messages sent since the last call.
     fn treat_lasting(&mut self, passing: &[MessageEvent]) {
         let now = self.simulation.now();
         self.lasting.retain(|lasting| now <= lasting.until);
@@ -390,7 +391,7 @@ impl Run {
 }
 
 impl ExpectationResult {
-    /// A step that could not be carried out, as something that was expected and did not hold.
+    /// Reports a failed step as a failed expectation.
     #[must_use]
     pub fn of_error(error: &RunError, at: Time) -> Self {
         Self {

@@ -1,7 +1,7 @@
 //! Resolution of node selectors.
 //!
-//! Words are resolved when a step runs, against the world as it is then. A word
-//! that matches no node is an error of the run that says so.
+//! A selector is resolved when its step runs, against the state at that time. A selector that matches no node fails the
+//! run with an error.
 
 use litemap::LiteMap;
 use quorumscope_core::few;
@@ -13,7 +13,7 @@ use super::document::Selector;
 use crate::sim::{NodeFace, Simulation};
 use crate::view::Liveness;
 
-/// What bound names stand for.
+/// The targets of bound names.
 pub(super) type Bindings = LiteMap<String, Vec<Endpoint>>;
 
 /// The live leader of the highest term; of two in one term (a broken run) the first.

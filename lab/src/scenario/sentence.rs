@@ -144,7 +144,7 @@ fn one(selector: &Selector) -> String {
     }
 }
 
-/// All that are named, or these words where nobody is.
+/// Lists the targets, or returns `nobody` if there are none.
 pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
     if targets.is_empty() { nobody.to_owned() } else { targets.iter().map(one).collect::<Vec<_>>().join(", ") }
 }

@@ -1,10 +1,9 @@
 //! How does a whole run fit into a link?
 //!
-//! `#v1.` and, in base64url, the deflated postcard of the scenario with all that
-//! was done by hand, the engine's version, the cursor, the layout, the branch
-//! and the digest that the run is expected to have. Where a link says more, a
-//! second part follows, which older builds pass over. Decoding is total: any text
-//! gives a link or one line that says what is wrong, in bounded memory.
+//! A link is `#v1.` followed by deflated postcard data in base64url. The data holds the scenario with all interactive
+//! steps, the engine's version, the cursor, the layout, the branch and the run's expected digest. An optional second
+//! part carries more, and older builds skip it. Decoding is total: any text yields a link or a one-line error, in
+//! bounded memory.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -46,7 +45,7 @@ pub struct Link {
     pub position: Option<u64>,
     /// A note to the reader of the link: plain text, at most [`MAX_NOTE`] characters.
     pub note: String,
-    /// How the page was laid out, in the page's own words.
+    /// The page's layout, in a format that the page defines.
     pub layout: String,
     /// Which branch of the timeline.
     pub branch: u32,
@@ -135,7 +134,7 @@ impl Link {
         }
     }
 
-    /// Whether a run of it here may differ from what was seen there.
+    /// Whether the link comes from another engine version, so that its run may differ here.
     #[must_use]
     pub fn is_of_another_engine(&self) -> bool {
         self.engine != ENGINE

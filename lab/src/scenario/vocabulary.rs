@@ -1,8 +1,8 @@
 //! Which names may a scenario use with a protocol?
 //!
-//! Roles, properties, counters and kinds of messages: a scenario that speaks of those
-//! of another protocol would say nothing, or could never hold. An error lists what there is.
-//! The words for roles are those that people use for each protocol.
+//! Roles, properties, counters and message kinds depend on the protocol. An expectation with another protocol's names
+//! would be vacuous or could never hold. An error lists the valid names. Roles have their customary names in each
+//! protocol.
 
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Rule;

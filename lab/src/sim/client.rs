@@ -1,11 +1,9 @@
 //! The state of a simulated client.
 //!
-//! A client opens a session, then asks for one operation after the other
-//! (workload) or as many as a person asks for (by hand). It retries the same
-//! number until it knows the outcome. It believes *failed* only where every
-//! try was refused before anything was appended; a try without an answer, or
-//! one that the network doubled, may have happened. Where its session is gone
-//! it opens another one, and whatever was under way stays unknown.
+//! A client opens a session, then sends one operation at a time (workload) or as many as the user requests (by hand).
+//! It retries with the same request number until it knows the outcome. It reports *failed* only if every attempt was
+//! refused before anything was appended. An unanswered or duplicated attempt may have taken effect. If its session is
+//! gone, it opens a new one, and the outcomes of pending operations stay unknown.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -119,7 +117,7 @@ pub(crate) struct Client {
     pub(crate) think: u64,
     /// What people see of it.
     pub(crate) view: ClientView,
-    /// The versions that it was told of, by name.
+    /// The versions that it learned from answers, by name.
     pub(crate) versions: LiteMap<String, u64>,
 }
 
@@ -233,7 +231,7 @@ fn read_text(operation: &AnyCommand, how: ReadHow) -> String {
 /// Generators of clients are numbered from here, so that no other concern shares one.
 const CLIENT_CONCERN: u64 = 1 << 32;
 
-/// What an answer of the state machine means to the client: what it believes, in words too.
+/// Decodes a state machine's answer into the client's verdict and its text.
 pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
     match SessionAnswer::decode(bytes) {
         Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, Recorded::Done.to_string(), None),
@@ -255,7 +253,7 @@ pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
     }
 }
 
-/// Notes what a replica has told, for people: the newest word of each.
+/// Records a replica's reply for display. Keeps only the newest reply of each replica.
 pub(crate) fn see_heard(seen: &mut OperationView, word: Heard) {
     seen.heard.retain(|known| known.by != word.by);
     if seen.heard.len() < MAX_MEMBERS {

@@ -47,7 +47,7 @@ impl<P: Subject> World<P> {
         whole && entry.index > self.counted
     }
 
-    /// A node is about to apply an entry that nobody has applied: what expires by it?
+    /// Counts what an entry expires, just before the first node applies it.
     pub(crate) fn count_expiries(&mut self, index: usize, entry: &Entry) {
         let Some(node) = self.nodes.get(index) else { return };
         let due = |at: Option<_>| at.is_some_and(|at| at <= entry.log_time);
@@ -59,7 +59,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A node has applied an entry that nobody had applied; a command was answered by this.
+    /// Counts an entry that was applied for the first time. `answer` is its result, if it is a command.
     pub(crate) fn count_entry(&mut self, entry: &Entry, answer: Option<&SessionAnswer>) {
         self.counted = entry.index;
         match entry.kind {

@@ -86,7 +86,7 @@ counters! {
     evidence_found = "evidence found",
     /// Evidence that nodes got from others.
     evidence_heard = "evidence heard",
-    /// Words that nodes got for evidence and that convict nobody.
+    /// Evidence that nodes received and that convicts no node.
     evidence_unfounded = "evidence unfounded",
     /// Convictions that honest nodes applied.
     convictions = "convictions applied",
@@ -108,7 +108,7 @@ counters! {
     ticks = "ticks",
     /// Entries by whose log time values expired.
     values_expired = "values expired",
-    /// Sessions that nobody had used for too long.
+    /// Sessions that were idle for too long.
     sessions_expired = "sessions expired",
     /// Clients that opened another session because theirs was gone.
     sessions_reopened = "sessions opened again",
@@ -182,7 +182,7 @@ counters! {
     windows_full = "windows full",
     /// Requests that clients were told to be at one node, before a quorum had them.
     answered_early = "answered early",
-    /// Early answers whose request was lost, as far as anybody knew at that time.
+    /// Early answers whose request counted as lost at that time.
     early_lost = "early answers lost",
     /// Batches that primaries proposed.
     proposals = "batches proposed",

@@ -11,7 +11,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Gap, Hard, Write};
 use quorumscope_core::types::{LogIndex, RecordId, Span, Ticket, Time};
 
-/// A disk that takes so long for a sync hangs: no run is that long.
+/// The sync latency of a hung disk: longer than any run.
 pub const HANGS: Span = Span::from_secs(3_600);
 
 /// A write that is not durable yet, and the record that began it.

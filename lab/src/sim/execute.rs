@@ -166,7 +166,7 @@ impl<P: Subject> World<P> {
                     self.coverage.snapshots_installed += 1;
                     reported.get_or_insert_with(|| (through, Vec::new())).0 = through;
                 }
-                // The operator is nobody's client here: it sees what becomes of its changes.
+                // The operator is not a simulated client: it observes the results of its changes directly.
                 Effect::Answer { client, .. } if is_operator(client) => {}
                 Effect::AnswerOperator(_) => {}
                 Effect::Answer { client, number, outcome } => self.answer(index, first, client, number, outcome),

@@ -144,7 +144,8 @@ fn term_at(node: &NodeSetup, index: LogIndex) -> Option<Term> {
     node.log.get(usize::try_from(index.0).ok()?.checked_sub(1)?).copied()
 }
 
-/// What is committed is held by a quorum, and by everybody who has heard a later leader (Leader Completeness).
+/// Checks that a quorum holds the committed entry, as does every node with an entry of a later term (Leader
+/// Completeness).
 fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Result<(), String> {
     if index == LogIndex::ZERO {
         return Ok(());

@@ -68,7 +68,7 @@ impl<P: Subject> World<P> {
             .then(|| Copy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
     }
 
-    /// An invariant of a liar's protocol does not hold: nobody is surprised.
+    /// Silences a liar whose protocol broke an invariant, which is expected. Returns false for an honest node.
     pub(crate) fn silence(&mut self, index: usize) -> bool {
         let liar = self.nodes.get_mut(index).and_then(|node| node.liar.as_mut());
         liar.map(|liar| liar.broken = true).is_some()

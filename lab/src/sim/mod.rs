@@ -89,13 +89,13 @@ pub struct NodeFace<'a> {
     pub lies: bool,
     /// How often it has started.
     pub incarnation: Incarnation,
-    /// Whether its store was lost: it has forgotten what it promised.
+    /// Whether it lost its store, and with it its promises.
     pub new_disk: bool,
     /// Its status; the default while it is down.
     pub status: NodeStatus,
     /// Its log in memory; `None` while it is down.
     pub log: Option<&'a Log>,
-    /// The configuration that acts at it; `None` while it is down.
+    /// Its active configuration; `None` while it is down.
     pub members: Option<&'a Membership>,
     /// Highest index that it believes committed; 0 while it is down.
     pub commit: LogIndex,
@@ -155,7 +155,7 @@ impl Simulation {
         Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
     }
 
-    /// Lets nodes and clients believe signatures as this verifier does: for tests of a cluster that is deceived.
+    /// Makes nodes and clients use this verifier, for tests of a deceived cluster.
     #[cfg(test)]
     pub(crate) fn believe(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
         if let Some(trust) = world!(mut self, world => world.trust.as_mut()) {
@@ -207,17 +207,17 @@ impl Simulation {
         world!(mut self, world => world.run_until(until));
     }
 
-    /// Lets time reach an instant before which nothing more happens; what happens in it may be still to come.
+    /// Advances the time to `at`. No event may be due before it, and events at `at` may still be pending.
     pub(crate) fn reach(&mut self, at: Time) {
         world!(mut self, world => world.now = world.now.max(at));
     }
 
-    /// Tells from here on which messages are sent and arrive.
+    /// Starts collecting the messages that are sent and that arrive.
     pub(crate) fn watch_messages(&mut self) {
         world!(mut self, world => world.passing = Some(Vec::new()));
     }
 
-    /// The messages that were sent or arrived since the last call; none where nobody watches.
+    /// The messages that were sent or arrived since the last call; empty unless they are being collected.
     pub(crate) fn take_passing(&mut self) -> Vec<MessageEvent> {
         world!(mut self, world => world.passing.as_mut().map(std::mem::take).unwrap_or_default())
     }
@@ -247,7 +247,7 @@ impl Simulation {
         world!(self, world => world.events)
     }
 
-    /// The view of this instant, straight from the world: for the test that a fold of the records says the same.
+    /// The current view, computed directly from the simulator's state. Tests compare it with the fold of the records.
     #[must_use]
     pub fn view(&self) -> View {
         world!(self, world => world.view())
@@ -271,14 +271,14 @@ impl Simulation {
         world!(self, world => &world.history)
     }
 
-    /// How many requests wait for an answer, those that open a session among them.
+    /// How many requests wait for an answer, including those that open a session.
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
         clients.iter().flat_map(|client| &client.outstanding).filter(|open| open.waits != client::Waits::Result).count()
     }
 
-    /// What clients asked for lately, as they know it.
+    /// The clients' recent operations, as the clients see them.
     pub fn operations(&self) -> impl Iterator<Item = &OperationView> {
         world!(self, world => world.clients.as_slice()).iter().flat_map(|client| &client.view.operations)
     }

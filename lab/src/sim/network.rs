@@ -13,7 +13,7 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Span, Time};
 
-/// What messages meet on their way.
+/// The network's latency, loss and duplication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     /// One-way latency, uniform between two values.

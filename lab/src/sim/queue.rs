@@ -1,9 +1,7 @@
 //! The event queue.
 //!
-//! One queue for the whole world, ordered by time and then by the order in
-//! which events were put in, so that two events of one instant never depend on
-//! chance. Events that lost their meaning stay in the queue and are recognized
-//! by their stamp when they reach its head. Read `world` next.
+//! The simulator has one queue, ordered by time and then by insertion, so simultaneous events have a deterministic
+//! order. Obsolete events stay in the queue. Their stamp identifies them when they reach its head. Read `world` next.
 
 use quorumscope_core::types::{Incarnation, RequestNumber, Time};
 

@@ -66,7 +66,7 @@ impl Recorder {
         self.sequence += 1;
         let id = self.last();
         if self.on {
-            // Long runs record nothing, and what makes records must not stand between what they do.
+            // Long runs record nothing, so keep the recording code off their hot path.
             std::hint::cold_path();
             let (node, mono) = stamp.node.map_or((None, Mono(0)), |(node, mono)| (Some(node), mono));
             self.records.push(Record { id, cause: stamp.cause, at: stamp.at, node, mono, body: body() });

@@ -148,7 +148,7 @@ impl<P: Subject> World<P> {
             Outcome::NotLeader { leader } => self.pause(index, request, leader, true),
             Outcome::Overloaded => self.pause(index, request, None, true),
             Outcome::Unknown => self.pause(index, request, None, false),
-            // Nobody would take it: trying again is of no use.
+            // No node would accept it, so a retry is useless.
             Outcome::TooLarge { bytes, limit } => {
                 let refused = client.request(request).is_some_and(|open| open.refused_so_far);
                 let verdict = if refused { Verdict::Failed } else { Verdict::Unknown };

@@ -36,28 +36,28 @@ pub struct Setup {
     pub nodes: Vec<NodeId>,
     /// The clients; operations by hand go through the first one without a workload, else through the first.
     pub clients: Vec<ClientSetup>,
-    /// Decides every draw of the run.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// What messages meet on their way.
+    /// The network's latency, loss and duplication.
     pub network: Network,
     /// How long a sync takes, uniform between two values.
     pub disk: (Span, Span),
-    /// What the log drives.
+    /// The replicated state machine.
     pub machine: MachineSetup,
-    /// What single nodes have of their own.
+    /// Per-node overrides.
     pub own: Vec<NodeSetup>,
     /// Up to this index, the logs that the run begins with are committed.
     pub committed: LogIndex,
 }
 
-/// What one node has of its own: settings, disk, clock, and in Raft its initial state.
+/// One node's overrides: settings, disk, clock, and in Raft its initial state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSetup {
     /// Which node.
     pub node: NodeId,
-    /// Its settings; `None` for those of all.
+    /// Its settings; `None` for the cluster's.
     pub settings: Option<Settings>,
-    /// How long its syncs take; `None` for as long as everywhere.
+    /// Its sync latency; `None` for the cluster's.
     pub disk: Option<(Span, Span)>,
     /// How far its clocks are ahead.
     pub skew: Span,
@@ -72,7 +72,7 @@ pub struct NodeSetup {
 }
 
 impl NodeSetup {
-    /// A node like all others.
+    /// A node without overrides.
     #[must_use]
     pub fn of(node: NodeId) -> Self {
         let (skew, rate_ppm) = (Span(0), TRUE_RATE_PPM);
@@ -80,7 +80,7 @@ impl NodeSetup {
     }
 }
 
-/// What the log drives.
+/// The settings of the replicated state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MachineSetup {
     /// Which machine.
@@ -102,7 +102,7 @@ pub struct ClientSetup {
     pub pause: Span,
     /// After how many tries it gives up; 0 for never.
     pub attempts: u32,
-    /// Whether what it writes may be answered before a quorum has it. What it reads has no early answer.
+    /// Whether its writes may be answered before a quorum has them. Reads have no early answer.
     pub class: Class,
 }
 
@@ -120,7 +120,7 @@ impl ClientSetup {
     }
 }
 
-/// What a client does by itself: one operation after the other.
+/// A client's generated workload: one operation at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Workload {
     /// How many operations.
@@ -138,7 +138,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// So many operations over so many keys, through the log, of the client's class, and values that stay.
+    /// A workload of `operations` over `keys`. It reads through the log, uses the client's class, and sets no time to
+    /// live.
     #[must_use]
     pub fn of(operations: u32, keys: u32, think: (Span, Span)) -> Self {
         Self { operations, keys, think, reads: None, ttl: None, mixed: false }
@@ -151,7 +152,7 @@ pub enum SetupError {
     /// The run has no nodes.
     #[error("a run needs at least one node")]
     NoNodes,
-    /// Zero stands for the world.
+    /// Id zero is reserved for the simulator.
     #[error("nodes and clients are numbered from 1")]
     Zero,
     /// A node or client is named twice.
@@ -160,7 +161,7 @@ pub enum SetupError {
     /// Only a listed node can vote.
     #[error("voters: {0} votes and is not one of the nodes: add it to \"nodes\"")]
     UnknownVoter(NodeId),
-    /// The shortest is longer than the longest.
+    /// A range's minimum exceeds its maximum.
     #[error("{what} must be a range, shortest first, and is {low} to {high} microseconds")]
     Range {
         /// Of what.
@@ -170,13 +171,13 @@ pub enum SetupError {
         /// Longest.
         high: Span,
     },
-    /// More than all.
+    /// A rate exceeds 100%.
     #[error("{what} is at most 1,000,000 parts per million")]
     Rate {
         /// Of what.
         what: &'static str,
     },
-    /// The client could not wait.
+    /// A client's timeout is zero.
     #[error("timeout and pause of {0} must be above zero")]
     ZeroTimeout(ClientId),
     /// The settings do not make a lease safe.
@@ -194,7 +195,7 @@ pub enum SetupError {
     /// The list of voters is invalid.
     #[error("a run needs at least one voter, and voters must be sorted and named once each")]
     Voters,
-    /// What nodes that may lie read of themselves proves nothing.
+    /// A client reads outside the log, but a Byzantine node's local read proves nothing.
     #[error(
         "{0} reads beside the log, and {1} answers through the log alone: f+1 laggards and liars could agree on an old value"
     )]

@@ -21,11 +21,11 @@ use crate::check::{ByzantineChecks, Checks};
 /// Whom a client asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Routing {
-    /// The node that it believes to lead; it believes what that one answers.
+    /// The presumed leader. The client accepts its reply.
     Believed,
-    /// The primary, and after a while everybody; it believes what f+1 answer alike.
+    /// The primary first, then all replicas after a timeout. The client accepts f+1 matching replies.
     Primary,
-    /// Everybody, for everybody leads in turn; it believes what f+1 answer alike.
+    /// All replicas, because leadership rotates. The client accepts f+1 matching replies.
     All,
 }
 

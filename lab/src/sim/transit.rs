@@ -201,7 +201,7 @@ impl<P: Subject> World<P> {
                 self.count_order(from, index, number);
                 let before = self.nodes[index].role_and_term.0;
                 if self.trust.is_none() {
-                    // Nobody can lie, and to hand the message through what looks for lies would copy it each time.
+                    // No node can lie, so skip the Byzantine path, which would copy each message.
                     self.step_node(index, first, Input::Receive { from, message });
                 } else {
                     self.receive_peer(index, from, message, false, first);

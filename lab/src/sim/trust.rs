@@ -1,9 +1,8 @@
 //! Signed requests and replies in Byzantine runs.
 //!
-//! Clients sign what they ask, ask every node once the first one has kept them
-//! waiting, and believe f+1 equal replies (PBFT §4.1); which nodes these are, says `epochs`. The executor verifies
-//! the signatures in a message before the protocol sees it. Keys come from the
-//! run's seed.
+//! A client signs its requests, sends them to all nodes if the first one does not reply in time, and accepts f+1
+//! matching replies (PBFT §4.1). `epochs` determines which nodes count. The executor verifies a message's signatures
+//! before the protocol sees it. Keys derive from the run's seed.
 
 use std::sync::Arc;
 

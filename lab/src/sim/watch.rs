@@ -53,7 +53,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A node begins with what is on its disk: nobody took any of it in a term that counts.
+    /// Reports a node's initial disk to the checkers. Its entries count as appended in term 0, so they commit nothing.
     pub(crate) fn watch_store(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         let Some(protocol) = &node.protocol else { return };
@@ -126,7 +126,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// What the protocol is to be told of its machine, where that has changed.
+    /// The next input that informs the protocol of a change in its state machine, if any.
     pub(crate) fn machine_news(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
         if !self.nodes.get(index)?.changed {
             return None;
@@ -155,7 +155,7 @@ impl<P: Subject> World<P> {
         let all = all.to_vec();
         node.convicted = all.len();
         let (id, judges) = (node.id, node.liar.is_none());
-        // Who stops in this very step tells nobody.
+        // A node that stops in this step reports no conviction.
         let tells = judges && node.liveness == Liveness::Up;
         for conviction in new.iter().filter(|_| tells) {
             if self.nodes.iter().any(|node| node.id == conviction.culprit) {
@@ -209,7 +209,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A client sends this; nobody else speaks for it.
+    /// Reports a client's request to the checkers. Only the client itself can issue it.
     pub(crate) fn watch_asked(&mut self, proposal: &Proposal) {
         if self.checking {
             self.checks.asked(proposal);

@@ -1,9 +1,8 @@
 //! Generated client workloads.
 //!
-//! One command after the other, drawn for the machine of the run, so that most
-//! of them can be carried out and each kind of refusal is met: names are few,
-//! versions are those that the client was told of, epochs rise, and what a
-//! controller of an older epoch asks for is asked as well.
+//! A client draws one command at a time for the run's state machine. Most commands succeed, and every kind of refusal
+//! occurs: names are few, versions come from earlier answers, epochs rise, and some commands come from a controller of
+//! an older epoch.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::Refusal;
@@ -91,7 +90,7 @@ impl Client {
         format!("k{}", self.rng.below(u64::from(workload.keys.max(1))) + 1)
     }
 
-    /// Remembers which version stands under a name, as an answer tells.
+    /// Records a name's current version from an answer.
     pub(crate) fn learn(&mut self, command: &AnyCommand, answer: &Answer) {
         let (name, made) = match command {
             AnyCommand::Kv(_) | AnyCommand::Look(_) => return,

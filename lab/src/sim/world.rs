@@ -94,11 +94,11 @@ pub(crate) struct Node<P: Subject> {
     pub(crate) making: Option<PendingSnapshot>,
     /// The part of it that is being made, and for whom.
     pub(crate) projecting: Option<(PendingSnapshot, Arc<Edge>)>,
-    /// Whether the machine has changed since the protocol was told of its expiry and its convictions.
+    /// Whether the machine has changed since the protocol last received its expiry and convictions.
     pub(crate) changed: bool,
     /// The machine's next expiry, as the protocol was last told.
     pub(crate) expiry: Option<Wall>,
-    /// How many convictions of its machine the protocol was told of.
+    /// How many of its machine's convictions the protocol has received.
     pub(crate) convicted: usize,
     /// Its commit index after its last step.
     pub(crate) commit: LogIndex,
@@ -133,7 +133,7 @@ pub(crate) struct World<P: Subject> {
     pub(crate) recorder: Recorder,
     pub(crate) chain: Chain,
     pub(crate) coverage: Coverage,
-    /// The last index that anybody has applied: each entry is counted once.
+    /// The highest index that any node has applied, so that each entry is counted once.
     pub(crate) counted: LogIndex,
     /// The members at that index; where voters change by epochs, those of the newest one.
     pub(crate) members: Membership,
@@ -163,7 +163,7 @@ pub(crate) struct World<P: Subject> {
     pub(crate) claims: Vec<Claim>,
     /// For each pair of nodes, the number of the latest message that arrived.
     pub(crate) latest: Vec<u64>,
-    /// Messages that were sent or arrived since the last look; `None` where nobody looks.
+    /// Messages that were sent or arrived since the last poll; `None` unless they are being collected.
     pub(crate) passing: Option<Vec<MessageEvent>>,
 }
 
@@ -373,7 +373,7 @@ where
 
     /// Lets all events before `limit` happen; time stays at the last one.
     pub(crate) fn run_events(&mut self, limit: Time) {
-        // Nobody looks at the messages meanwhile.
+        // Do not collect messages meanwhile.
         let passing = self.passing.take();
         while self.next_event_at().is_some_and(|at| at < limit) {
             self.step();

@@ -1,8 +1,7 @@
 //! How does a record change what a person sees?
 //!
-//! Total over any stream: a file may be damaged and a live source lossy, so a
-//! record about something unknown changes nothing, and nothing grows without a
-//! bound. Read `timeline` next.
+//! The fold accepts any stream, because a file may be damaged and a live source may lose records. A record about
+//! something unknown changes nothing, and memory stays bounded. Read `timeline` next.
 
 use quorumscope_core::few;
 use quorumscope_core::replica::epoch;
@@ -285,7 +284,7 @@ impl NodeView {
         self.count_durable();
     }
 
-    /// The part of the log that no pending write touches is as it stands on the disk.
+    /// Computes the durable prefix: the part of the stored log that no pending write touches.
     fn count_durable(&mut self) {
         let untouched = self.writing.iter().filter_map(lowest_changed).min().map(LogIndex::previous);
         let stored = LogIndex(self.stored_base.index.0 + self.stored.len() as u64).min(self.last_index());

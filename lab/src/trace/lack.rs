@@ -39,8 +39,8 @@ const OBSTACLES: [(Obstacle, &str); 8] = [
 ];
 
 impl View {
-    /// Why nothing can be decided: how many voters it takes, and what keeps the others away. `None` where enough of them
-    /// can take part.
+    /// Explains a missing quorum: how many voters it needs, and why the others cannot take part. `None` if enough
+    /// voters can take part.
     #[must_use]
     pub fn lacks(&self) -> Option<String> {
         let members = self.members();

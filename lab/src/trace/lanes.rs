@@ -1,9 +1,8 @@
 //! Who sent what to whom in a span of time, and what did nodes do meanwhile?
 //!
-//! What a space-time diagram draws (Lamport, "Time, Clocks, and the Ordering of
-//! Events", 1978): a lane a node, a line a message. Found by folding the records
-//! of the span, so that a message is lost here exactly where it is lost in the
-//! view. Pixels are left to the page. Read `phases` for the steps of a protocol.
+//! This is the data of a space-time diagram (Lamport, "Time, Clocks, and the Ordering of Events", 1978): one lane per
+//! node, one line per message. It comes from folding the span's records, so the diagram and the view agree on which
+//! messages are lost. The page chooses the pixels. Read `phases` for the steps of a protocol.
 
 use litemap::LiteMap;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
@@ -20,7 +19,7 @@ mod tests;
 pub use phases::{Phase, Round};
 pub(crate) use phases::{Step, Track};
 
-/// More messages than these in one span cannot be travel apart by anybody.
+/// The most messages in one span. A reader could not tell more lines apart.
 const MOST_FLIGHTS: usize = 1_500;
 
 /// What happened in a span of time.

@@ -85,13 +85,13 @@ impl View {
         }
     }
 
-    /// Whether a node keeps silent because its disk is new. Raft has a rule for that, which may be off.
+    /// Whether a node stays silent because its disk is new. Raft has a rule for this, which may be off.
     #[must_use]
     pub fn has_no_say(&self, node: &NodeView) -> bool {
         node.new_disk && (self.may_lie() || node.status.role == Role::Learner)
     }
 
-    /// What the time is called in which one node leads: a term, or a view.
+    /// The protocol's name for one leader's period: a term or a view.
     #[must_use]
     pub fn era(&self) -> &'static str {
         self.presentation().era
@@ -143,11 +143,11 @@ impl View {
         self.runs().signs()
     }
 
-    /// Whether a node leads at the cursor, and not only as far as it knows itself.
+    /// Whether a node really leads at the cursor, and does not merely believe so.
     ///
-    /// Where nodes may lie, a view is over for its leader once so many voters have gone on to a later one that no quorum
-    /// is left; who leads such a view, back from its store or lying, may not have heard of that. A deposed leader of
-    /// Raft leads until it hears of a higher term: no other node can say that it does not.
+    /// In Byzantine protocols, a view ends once so many voters have moved to a later one that no quorum is left. Its
+    /// leader may not know that, if it has restarted or lies. A deposed Raft leader counts as leading until it sees a
+    /// higher term.
     #[must_use]
     pub fn leads(&self, node: &NodeView) -> bool {
         let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
@@ -193,7 +193,7 @@ impl View {
             })
     }
 
-    /// The configuration that acts at the leader; without one, at the node whose log is the most up to date.
+    /// The leader's active configuration; without a leader, that of the node with the most up-to-date log.
     #[must_use]
     pub fn members(&self) -> Membership {
         let leader = self.leader().and_then(|leader| self.nodes.get(&leader));

@@ -1,8 +1,7 @@
 //! Which short line does a record get in the list of events, and is it read aloud?
 //!
-//! Most records have none: a message that arrives is seen on the stage. What
-//! has a line is either a headline (read by an ARIA live region) or a detail
-//! (listed only). Whole sentences with rules are in `why`.
+//! Most records have no line: the stage already shows a message that arrives. A line is either a headline (read by an
+//! ARIA live region) or a detail (listed only). `why` has full sentences with rules.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::RecordId;
@@ -19,10 +18,10 @@ pub enum Weight {
     Headline,
 }
 
-/// A record in a few words.
+/// A short description of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// The words, without a full stop.
+    /// The text, without a full stop.
     pub text: String,
     /// How much it matters.
     pub weight: Weight,

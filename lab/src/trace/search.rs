@@ -31,7 +31,7 @@ impl Query {
         (!query.ends.is_empty() || !query.words.is_empty()).then_some(query)
     }
 
-    /// Whether `record` is a message or an event that has all of it.
+    /// Whether `record` is a message or an event that matches the whole query.
     #[must_use]
     pub fn finds<'a>(
         &self,

@@ -16,8 +16,8 @@ use crate::view::View;
 /// A longer history is not applied again for a look: it would take longer than a frame may.
 const LONGEST: LogIndex = LogIndex(5_000);
 
-/// The state that a node has applied, name by name, and the index that it stands at; `None` where that cannot be told.
-/// `earlier` finds committed entries, with their bodies, that the node's log has no longer or never had.
+/// A node's applied index and its state there, name by name; `None` if the state cannot be rebuilt. `earlier` finds
+/// committed entries, with their bodies, that are missing from the node's log.
 pub fn state_of(
     view: &View,
     id: NodeId,

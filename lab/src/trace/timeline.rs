@@ -35,7 +35,7 @@ const PARTS_A_RECORD: usize = 4;
 /// How many marks are kept; further ones are not shown.
 const MAX_MARKS: usize = 65_536;
 
-/// What a mark stands for.
+/// The kind of event that a mark shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MarkKind {
     /// A node became candidate.
@@ -52,7 +52,7 @@ pub enum MarkKind {
     Switch,
     /// A replica is back in the protocol that it began with.
     Return,
-    /// Another epoch begins: others vote from here on.
+    /// A new epoch begins, with other voters.
     Epoch,
     /// A node begins to lie, or lies in another way.
     Lie,
@@ -96,11 +96,11 @@ pub struct TermBand {
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     records: VecDeque<Record>,
-    /// Views at positions, ascending; the first stands at 0.
+    /// Views at ascending positions, starting at 0.
     keyframes: Vec<(usize, View)>,
     /// The view at the end.
     end: View,
-    /// Positions right after the records that changed marks and bands.
+    /// The marks, in order.
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
     /// When each message arrives, by the position of the record that says so, for [`Timeline::arrival`].
@@ -168,7 +168,7 @@ impl Timeline {
         self.records.push_back(record);
     }
 
-    /// Takes departures from a record that is about to be folded, and says whether it stands out.
+    /// Records the departures in a record before it is folded. Returns a mark kind if the record is notable.
     fn note(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
         let before = record.node.and_then(|node| self.end.nodes.get(&node));
         match &record.body {
@@ -200,8 +200,9 @@ impl Timeline {
         }
     }
 
-    /// Begins and ends bands as nodes begin and cease to lead; a mark where that stands out. `before` is the role and
-    /// the term that the record's node had; a viewer that attaches later learns the leader from the state.
+    /// Opens and closes bands as nodes gain and lose leadership. Returns a mark kind if the change is notable. `before`
+    /// is the previous role and term of the record's node. A viewer that attaches later learns the leader from the
+    /// state.
     fn reign(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
         let (id, node) = record.node.and_then(|id| Some((id, self.end.nodes.get(&id)?)))?;
         let now = (node.status.role, node.status.term);
@@ -289,7 +290,7 @@ impl Timeline {
         self.departures.get(&(message, copy)).map(|(said, _)| *said)
     }
 
-    /// Forgets everything after `position`: an action in the past starts another future.
+    /// Discards all records after `position`, so that an action in the past can start a new branch.
     pub fn truncate_after(&mut self, position: u64) {
         let keep = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
         let records: Vec<Record> = self.records.drain(..).take(keep).collect();

@@ -1,8 +1,7 @@
 //! Voter changes, and whether the liars exceed f.
 //!
-//! For reports: each change of voters with how many liars
-//! they bear, and the moment from which more lie than that. Only the records
-//! that say so are folded. Read `members` for one instant.
+//! Reports list each change of voters with the number of liars that they tolerate, and the moment at which the liars
+//! exceed it. Only the relevant records are folded. Read `members` for one instant.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Record};
@@ -19,11 +18,11 @@ pub struct VoterEvent {
     pub at: Time,
     /// Whether nothing is promised any more: more lie than may.
     pub too_many: bool,
-    /// In words.
+    /// The same as text.
     pub text: String,
 }
 
-/// All of it, in order: where an honest node is the first to begin an epoch, and where too many begin to lie.
+/// All voter events in order: the first honest node begins an epoch, or too many nodes begin to lie.
 #[must_use]
 pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
     let (mut view, mut told, mut too_many) = (View::default(), Vec::new(), false);

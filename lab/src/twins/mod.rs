@@ -33,18 +33,18 @@ const NODES: u32 = 4;
 /// Draws scenarios.
 const CONCERN: u64 = 0x_7215;
 
-/// Which scenarios are carried out.
+/// The bounds of the enumeration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// In how many views the copies are parted.
+    /// The number of views with a partition.
     pub views: u32,
-    /// Most scenarios: where there are more, so many are drawn.
+    /// The most scenarios to run. If more exist, this many are sampled.
     pub scenarios: u64,
-    /// What draws them.
+    /// The seed for sampling.
     pub seed: u64,
 }
 
-/// How the copies are parted in each view, and who is there twice.
+/// The twin, and the partition in each view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     /// Whose second copy the last one is.
@@ -53,7 +53,7 @@ pub struct Schedule {
     pub sides: Vec<u32>,
 }
 
-/// What came of the scenarios.
+/// The results of the enumeration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// How many there are within the bounds.
@@ -66,7 +66,8 @@ pub struct Report {
     pub broken: Option<(u64, Schedule)>,
 }
 
-/// Carries out scenarios until honest nodes do not agree, or none is left. `None` where the protocol has no twins here.
+/// Runs scenarios until honest nodes disagree or none is left. Returns `None` if the protocol does not support twins
+/// here.
 #[must_use]
 pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option<Report> {
     let rules = off.iter().fold(Switches::all_on(), |rules, rule| rules.without(*rule));
@@ -93,10 +94,10 @@ pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option
 /// How long a view may take.
 const VIEW: Span = Span::from_millis(100);
 
-/// Who waits in PBFT asks again so soon.
+/// PBFT's retransmission interval.
 const RETRANSMIT: Span = Span::from_millis(20);
 
-/// The partings of one view that leave a quorum on one side at least: without one, nothing happens in it.
+/// The partitions of one view that leave a quorum on at least one side. Without a quorum, nothing happens in the view.
 fn partings(twin: NodeId, quorum: &Byzantine) -> Vec<u32> {
     let copies: Vec<NodeId> = quorum.voters().iter().copied().chain([twin]).collect();
     let side = |sides: u32, second: bool| {

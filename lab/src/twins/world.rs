@@ -79,7 +79,7 @@ impl<P: Subject> World<P> {
         world
     }
 
-    /// Until everybody rests, or time is over.
+    /// Runs until all nodes are idle or the time is up.
     pub(super) fn run(&mut self) {
         while self.count < MOST
             && let Some(((at, _), event)) = self.events.pop_first()

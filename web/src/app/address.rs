@@ -53,7 +53,7 @@ impl Said {
 /// Where a run comes from.
 #[derive(Clone, Copy, PartialEq)]
 enum Origin {
-    /// The address, which needs no other words.
+    /// The address bar, which needs no update.
     Address,
     /// The page: it gets an entry of its own in the browser's history.
     Page,

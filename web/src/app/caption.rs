@@ -1,9 +1,8 @@
-//! What stands below the picture, and how long does a passing line stay?
+//! The caption below the picture, and temporary notices.
 //!
-//! One line that says what to try next, in a lecture what just happened, and above
-//! it the note that came with a link. A notice takes its place, never that of
-//! the picture or of the board, and goes by itself, but not while the pointer or
-//! the focus is on it.
+//! The caption suggests what to try next; in a lecture it says what just happened. A link's note appears above it. A
+//! notice replaces the caption, never the picture or the board. It disappears by itself unless it has the pointer or
+//! the focus.
 
 use yew::prelude::*;
 
@@ -100,7 +99,7 @@ impl App {
         }
     }
 
-    /// The line of this number has been there for a while: it goes, if it is the one that is there, and nobody is at it.
+    /// Removes the notice with this number after its timeout, if it is still shown and has neither pointer nor focus.
     pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
         if self.noticed.1 != number {
             return;

@@ -1,9 +1,8 @@
 //! Focus management for keyboard users.
 //!
-//! Words that explain themselves and entries of logs come by the dozen. All
-//! words of a region are one stop of the Tab key, and so are the entries of one
-//! index; arrow up and down go on from there ("roving tabindex"). Where a key
-//! removes what has the focus, what stands in its place gets it.
+//! A page has dozens of glossary terms and log entries. All terms in a region share one tab stop, and so do the entries
+//! of one index. The up and down arrows move within the group ("roving tabindex"). If a key removes the focused
+//! element, its replacement gets the focus.
 
 use core::cell::RefCell;
 use std::rc::Rc;

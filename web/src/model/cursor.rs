@@ -27,7 +27,7 @@ pub struct Cursor {
     pub view: Shared<View>,
     /// What happened a moment ago and still shows.
     pub recent: Shared<Recent>,
-    /// What happened last, in words.
+    /// The latest events, as text.
     pub lines: Shared<Vec<Line>>,
     /// What happened in a window of time, where that is drawn.
     pub lanes: Shared<Lanes>,
@@ -51,7 +51,7 @@ pub struct Cursor {
     next: (u64, u64, u64),
 }
 
-/// A moment of a run. Several records may stand at one time: the position says how many of them are over.
+/// A moment of a run. Several records may share a time, so the position says how many records have passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Place {
     /// The time.
@@ -60,7 +60,7 @@ pub struct Place {
     pub position: Option<u64>,
 }
 
-/// What stands on the timeline.
+/// The contents of the timeline.
 #[derive(Debug, Default)]
 pub struct Marks {
     /// In order of time.
@@ -69,7 +69,7 @@ pub struct Marks {
     pub terms: Vec<TermBand>,
     /// How many records are known.
     pub records: u64,
-    /// What some of the marks stand for, in words, by position.
+    /// Descriptions of some marks, by position.
     pub words: Vec<(u64, String)>,
 }
 
@@ -251,8 +251,8 @@ impl Cursor {
         true
     }
 
-    /// Where the event ends that the record before a position belongs to: what a node notes of itself in a step stands
-    /// before what the step has made of it.
+    /// The end of the event that contains the record before `position`. A node's notes in a step precede the state that
+    /// results from the step.
     #[must_use]
     pub fn after_event(&self, mut position: u64) -> u64 {
         while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {

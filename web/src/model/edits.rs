@@ -1,7 +1,7 @@
-//! What does a person do to the run, and how is it taken back?
+//! The user's edits to a run, with undo and redo.
 //!
-//! Whatever is done becomes a step of the scenario, and the run goes on from
-//! there. Undo and redo open the scenario as it was before or after.
+//! Each edit becomes a step of the scenario, and the run continues from there. Undo and redo open the scenario as it
+//! was before or after the edit.
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::record::Command;

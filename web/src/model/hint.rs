@@ -70,7 +70,7 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
     }
 }
 
-/// The line for protocols whose nodes may lie: nobody campaigns there, and views change.
+/// The hint for Byzantine protocols, which have view changes instead of elections.
 fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
     let spare = view
         .nodes
@@ -88,8 +88,8 @@ fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool, device: Devi
     }
 }
 
-/// The line while nobody leads, where nodes may lie. That is no fault by itself: HotStuff's leaders take turns, an epoch
-/// ends, the hybrid goes over to PBFT.
+/// The hint while a Byzantine protocol has no leader. That need not be a fault: HotStuff rotates leaders, an epoch
+/// ends, or the hybrid switches to PBFT.
 fn without_a_leader(view: &View) -> String {
     let voters = || view.voters.iter().filter_map(|voter| view.nodes.get(voter));
     let behind = |node: &NodeView| node.liveness == Liveness::Up && node.epoch() < view.epoch;

@@ -37,7 +37,7 @@ pub struct Insight {
     pub rounds: Option<Rounds>,
     /// How the selected node lies.
     pub lies: Option<Lies>,
-    /// What a node's state machine holds, and the index that it stands at.
+    /// A node's applied index and the contents of its state machine.
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
     /// Why the selected message is not on its way yet, where it leaves later.
     pub unsent: Option<Unsent>,
@@ -46,7 +46,7 @@ pub struct Insight {
 /// What a message waits for that has not left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsent {
-    /// This time: nobody has spoken of it before.
+    /// It leaves at this time.
     Until(Time),
     /// Its sender's disk.
     Disk,
@@ -81,7 +81,7 @@ pub struct Line {
     pub id: RecordId,
     /// When.
     pub at: Time,
-    /// In a few words.
+    /// A short description.
     pub text: String,
     /// Whether it is read aloud.
     pub headline: bool,
@@ -283,7 +283,7 @@ pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
-/// The line that tells what a mark stands for: its own record's, or that of what its node noted in the same event.
+/// The line that describes a mark: that of its own record, or of a note by its node in the same event.
 fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
     /// A node notes no more than this in one event before its status.
     const NOTES: u64 = 64;

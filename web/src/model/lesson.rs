@@ -61,7 +61,7 @@ impl Lesson {
         Document::from(format!("{}\n{}", self.of.toml, self.shown().with).as_str()).bare()
     }
 
-    /// Whether a scenario is that run, whatever it expects and however long it is to go on.
+    /// Whether a scenario describes that run, ignoring its expectations and its duration.
     pub(super) fn is_of(&self, scenario: &Document) -> bool {
         is_same(&self.run(), scenario)
     }
@@ -79,7 +79,7 @@ impl Lesson {
     }
 }
 
-/// Whether two scenarios have the same run, whatever they expect and however long they are to go on.
+/// Whether two scenarios describe the same run, ignoring their expectations and durations.
 pub(super) fn is_same(one: &Document, other: &Document) -> bool {
     one.bare() == other.bare()
 }
@@ -100,7 +100,7 @@ pub fn read(progress: &str, id: &str) -> usize {
 /// first scenario behind the lessons.
 #[must_use]
 pub fn next(progress: &str) -> &'static Built {
-    // The lesson that was read last stands last.
+    // The most recently read lesson is last.
     let last = progress.rsplit(' ').next().and_then(|word| word.split('=').next()).unwrap_or_default();
     let from = scenarios::LESSONS.iter().position(|built| built.id == last).unwrap_or(0);
     let is_open = |built: &&Built| built.lesson.is_empty() || read(progress, built.id) < built.lesson.len();
@@ -130,7 +130,7 @@ impl Model {
         lesson.map(|lesson| lesson.expectations()).unwrap_or_default()
     }
 
-    /// Takes in how the choices stand, and goes to where the page begins, once the run has come there.
+    /// Stores the results of the choices. Seeks to the page's start once the run has reached it.
     pub(super) fn asked_about(&mut self, mut answers: Vec<Expectation>) -> Vec<Effect> {
         let Some(lesson) = self.lesson else { return Vec::new() };
         let begins = (answers.len() > lesson.shown().choices.len()).then(|| answers.remove(0));

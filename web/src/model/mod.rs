@@ -1,11 +1,9 @@
 //! What does the page know, and how does it change?
 //!
-//! One reducer: [`Model::update`] takes an action and returns what is to be
-//! done outside, so that all of it runs in native tests. The components draw
-//! the model and send actions; the application carries the effects out. What an
-//! action comes to stands by concern: `playing` has time and the cursor, `edits`
-//! what is done to the run and taken back, `answers` what the source says,
-//! `reading` what the parts ask, `lesson` what the learner is asked.
+//! [`Model::update`] is the only reducer. It takes an action and returns effects, so all logic runs in native tests.
+//! The components draw the model and send actions, and the application executes the effects. `playing` handles time and
+//! the cursor, `edits` changes to the run and undo, `answers` the source's replies, `reading` the components' queries,
+//! and `lesson` the learner's questions.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
@@ -57,7 +55,7 @@ pub struct Model {
     pub file: Option<String>,
     /// The names of all that edges are asked to hold in it.
     pub subscribed: Shared<Vec<String>>,
-    /// How the scenario's expectations stand.
+    /// The results of the scenario's expectations.
     pub expectations: Shared<Vec<Expectation>>,
     /// Whether time passes.
     pub playing: bool,
@@ -77,7 +75,7 @@ pub struct Model {
     pub narration: String,
     /// What a click on the stage means.
     pub tool: Tool,
-    /// Which views stand on the stage.
+    /// Which views the stage shows.
     pub views: Views,
     /// The open sheet.
     pub sheet: Option<Sheet>,
@@ -107,7 +105,7 @@ pub struct Model {
     pub list: Option<(String, usize)>,
     /// The lesson that is open.
     lesson: Option<Lesson>,
-    /// How the choices of its question stand.
+    /// The results of its question's choices.
     choices: Vec<Expectation>,
     /// Operations that were asked for and that no client has sent yet.
     pending: Vec<(Time, String)>,

@@ -115,8 +115,8 @@ impl Model {
         vec![Effect::Ask(Request::Until(instant(self.asked)))]
     }
 
-    /// Leads on as a presenter does: plays up to the next mark and stands still there, or goes there at once if it
-    /// plays already. Of a long silence only the end is played.
+    /// Advances like a presenter: plays to the next mark and pauses, or jumps there if already playing. Plays only the
+    /// end of a long idle period.
     pub(super) fn lead_on(&mut self) -> Vec<Effect> {
         /// So much is played before a mark, in milliseconds of real time: an election.
         const LEAD_MS: f64 = 4_000.0;
@@ -133,7 +133,7 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// Stands still where a leg ends, if this is there.
+    /// Pauses if the cursor has reached the end of the current leg.
     fn end_leg(&mut self) {
         let target = self.leg.and_then(|begun| self.mark_after(begun));
         if let Some(target) = target.filter(|target| self.cursor.position >= *target) {

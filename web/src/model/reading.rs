@@ -21,7 +21,7 @@ impl Model {
         face::board_kind(&self.cursor.view)
     }
 
-    /// Which views stand on the stage of this run.
+    /// Which views the stage shows for this run.
     #[must_use]
     pub fn shown_views(&self) -> Views {
         match self.views.shown(self.board_kind().is_some()) {
@@ -60,7 +60,7 @@ impl Model {
         }
     }
 
-    /// What to look at next, or what the learner is asked, where the run stands as it was opened.
+    /// What to look at next, or the learner's question, while the run is still paused where it opened.
     #[must_use]
     pub fn look(&self) -> Option<&'static str> {
         if self.playing || self.key != Some(self.cursor.time) {
@@ -72,7 +72,7 @@ impl Model {
         }
     }
 
-    /// How the expectations stand at the cursor: what is settled later is open here.
+    /// The results of the expectations at the cursor. Those settled later count as open.
     #[must_use]
     pub fn verdicts(&self) -> Vec<Option<bool>> {
         let settled = |expected: &Expectation| expected.settled.is_some_and(|at| at.0 as f64 <= self.cursor.time);

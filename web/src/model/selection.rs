@@ -42,7 +42,7 @@ pub enum Tool {
     Partition(BTreeSet<NodeId>),
 }
 
-/// Which views stand on the stage.
+/// Which views the stage shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Views {
     /// The ring, and under it what tells most of the run: the board where it has one, else the log.
@@ -72,7 +72,7 @@ impl Views {
         }
     }
 
-    /// What stands on the stage of a run that has a board or has none.
+    /// The views to show, depending on whether the run has a board.
     #[must_use]
     pub fn shown(self, has_board: bool) -> Self {
         match self {
@@ -87,7 +87,7 @@ impl Views {
         matches!(self, Self::Both | Self::Ring | Self::Lanes)
     }
 
-    /// Whether the log, or the board of a run that has one, stands below the picture.
+    /// Whether the log, or the run's board if it has one, appears below the picture.
     #[must_use]
     pub fn has_two(self) -> bool {
         matches!(self, Self::Both | Self::Lanes)

@@ -23,7 +23,7 @@ pub struct Props {
     pub live: bool,
     /// Whether the live cluster is gone, and if so whether it never let the page in.
     pub gone: Option<bool>,
-    /// Which views stand on the stage.
+    /// Which views the stage shows.
     pub views: Views,
     /// Whether the stage has room for two of them.
     pub has_two: bool,
@@ -93,7 +93,7 @@ fn mark() -> Html {
     }
 }
 
-/// The seed, to be typed or drawn anew. It stands in the bar, and where that has no room, beside the scenario's text.
+/// The field to type or redraw the seed. It appears in the bar, or beside the scenario's text if the bar has no room.
 pub(super) fn seed_field(
     name: &'static str,
     scenario: &Document,

@@ -1,9 +1,8 @@
-//! How is drawn what replicas have heard of each other?
+//! Draws the votes that each replica has received.
 //!
-//! A grid a replica: a row a voter, a column a step, a mark for each word that
-//! has come, and below it how many make a quorum. Or one tree of boxes with the
-//! marks of all replicas. Which of them, and what stands in them, the laboratory
-//! says; nothing here knows a protocol.
+//! Each replica has a grid: one row per voter, one column per step, a mark for each received vote, and the quorum size
+//! below. Alternatively, one tree of blocks carries the marks of all replicas. The laboratory chooses the shape and the
+//! contents; this module knows no protocol.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face::{
@@ -62,7 +61,7 @@ pub fn board(props: &Props) -> Html {
         true => few,
     };
     let scale = if props.alone && wide { LARGER } else { 1.0 };
-    // Alone, few grids stand in two rows, so that each is large.
+    // When the board is alone, a few grids use two rows, so that each is large.
     let in_a_row = if props.alone { nodes.div_ceil(2) } else { nodes };
     let (across, groups) = scene::grids_that_fit(width, in_a_row, cell + gap);
     let most = match face::board_kind(&props.view) {
@@ -74,7 +73,7 @@ pub fn board(props: &Props) -> Html {
         Some(Board::Grids(grids)) => {
             let style = format!("--across:{across};--cell:{cell}px;--gap:{gap}px");
             let differ = grids.iter().flat_map(|grid| &grid.groups).any(|group| group.batch.is_some());
-            // Who has no vote is asked nothing, and stands behind those who vote.
+            // Non-voters are asked for no votes, and come after the voters.
             let (voters, others): (Vec<&Grid>, Vec<&Grid>) = grids.iter().partition(|grid| grid.votes);
             let grids = voters.into_iter().chain(others).map(|grid| self::grid(grid, groups, props));
             let key =
@@ -193,7 +192,7 @@ fn mark(column: &Column, row: usize, first: Option<&'static str>) -> Html {
 
 fn count(column: &Column, first: Option<&'static str>) -> Html {
     let class = classes!(first, column.full.then_some("full"));
-    // A quorum of one is no news; of what a quorum decided in an earlier view, no word is counted any more.
+    // Show no count for a quorum of one, or for a decision of an earlier view, whose votes no longer count.
     let (text, told) = match column.needed {
         0 | 1 => return html! { <td {class}></td> },
         needed => (words::of(column.heard(), needed, column.full), words::spoken(column.heard(), needed, column.full)),

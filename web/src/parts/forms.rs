@@ -252,7 +252,7 @@ fn Order(props: &OrderProps) -> Html {
 pub struct ChecksProps {
     /// What is seen.
     pub view: Shared<View>,
-    /// How the scenario's expectations stand.
+    /// The results of the scenario's expectations.
     pub expectations: Shared<Vec<Expectation>>,
     /// What is settled of them at the cursor, one by one.
     pub verdicts: Vec<Option<bool>>,

@@ -1,10 +1,8 @@
-//! How does a word of the field explain itself?
+//! Tooltips for glossary terms.
 //!
-//! [`explained`] finds the words of the glossary in a text and marks them, each
-//! once. One tip for the whole page shows what a marked word means: while the
-//! pointer rests on it, when it has the focus, or after a tap. It can be pointed
-//! at, stays until one leaves it, and goes with Escape (WCAG 2.2, 1.4.13). What
-//! assistive technology reads stands in a list that is never drawn.
+//! [`explained`] marks each glossary term in a text once. One tip for the whole page shows a term's definition on
+//! hover, on focus, or after a tap. The tip is hoverable, stays until the user leaves it, and closes with Escape (WCAG
+//! 2.2, 1.4.13). Assistive technology reads the definitions from a hidden list.
 
 use quorumscope_figure::glossary::{NUMBER, WORDS};
 use yew::prelude::*;
@@ -14,14 +12,14 @@ use crate::js::{self, Touch};
 /// So long a pointer rests before something opens or closes, in milliseconds.
 const REST_MS: i32 = 350;
 
-/// A part of a text: plain, or a word by its place in the glossary.
+/// A part of a text: plain, or a term with its index in the glossary.
 #[derive(Debug, PartialEq, Eq)]
 enum Piece<'a> {
     Plain(&'a str),
     Word(&'a str, usize),
 }
 
-/// Splits a text at the words of the glossary. Each is found once, the longest at a place.
+/// Splits a text at glossary terms. Finds each term once, and prefers the longest match.
 fn pieces(text: &str) -> Vec<Piece<'_>> {
     let (mut pieces, mut known) = (Vec::new(), Vec::new());
     let (mut begun, mut at) = (0, 0);
@@ -33,7 +31,7 @@ fn pieces(text: &str) -> Vec<Piece<'_>> {
             known.push(word);
             (begun, at) = (at + length, at + length);
         }
-        // On to where the next word begins.
+        // Skip to the start of the next word.
         let rest = text.get(at..).unwrap_or_default();
         let within = rest.find(|letter| !is_of_word(letter)).unwrap_or(rest.len());
         let between = rest.get(within..).and_then(|rest| rest.find(is_of_word)).unwrap_or(rest.len() - within);
@@ -43,7 +41,7 @@ fn pieces(text: &str) -> Vec<Piece<'_>> {
     pieces
 }
 
-/// Hyphens belong to words: there is no vote in a pre-vote.
+/// Hyphens belong to words, so "vote" does not match in "pre-vote".
 fn is_of_word(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '-'
 }
@@ -59,7 +57,7 @@ fn word_at(text: &str) -> Option<(usize, usize)> {
     forms.filter(|(_, _, form)| begins(form)).max_by_key(|(length, ..)| *length).map(|(length, word, _)| (length, word))
 }
 
-/// A text whose words explain themselves, also by keyboard.
+/// A text whose glossary terms have tips, reachable by keyboard too.
 pub fn explained(text: &str) -> Html {
     marked(text, true)
 }
@@ -82,12 +80,12 @@ fn marked(text: &str, alone: bool) -> Html {
     pieces(text).into_iter().map(piece).collect()
 }
 
-/// Where assistive technology finds what a word means.
+/// The id of the element from which assistive technology reads a term's definition.
 fn id(word: usize) -> String {
     format!("word-{word}")
 }
 
-/// The number in a node is a word too: its place in the glossary, and where that is read.
+/// The glossary index and the definition's id for the number drawn in a node.
 pub fn number() -> (String, String) {
     let word = WORDS.iter().position(|(forms, _)| forms.contains(&NUMBER)).unwrap_or_default();
     (word.to_string(), id(word))

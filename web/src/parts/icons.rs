@@ -105,7 +105,7 @@ impl Icon {
     }
 }
 
-/// Draws an icon; the control around it has the words.
+/// Draws an icon. The enclosing control has the label.
 pub fn glyph(icon: Icon) -> Html {
     let (path, filled) = icon.path();
     let class = if filled { "icon solid" } else { "icon" };

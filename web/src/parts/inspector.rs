@@ -174,7 +174,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     }
 }
 
-/// How a node lies now, in words, and since when.
+/// Describes a node's current tricks, and when they began.
 fn lying(lies: &Lies, props: &Props) -> Html {
     let known = face::tricks(&props.view);
     let words = |name: &String| {
@@ -194,7 +194,7 @@ fn subscribing(props: &Props) -> bool {
     props.offers.past && props.machine != MachineKind::Cluster && props.view.runs().supports(Feature::Edges)
 }
 
-/// What an edge subscribes to. A configuration has ranges as numbers; their names stand where they were asked for.
+/// An edge's subscriptions. The configuration has only range numbers, so the names come from the subscription requests.
 fn holds(edge: &Edge, subscribed: &[String]) -> String {
     let held = |name: &&str| edge.ranges.binary_search(&range_of(name)).is_ok();
     let names: Vec<&str> = subscribed.iter().map(String::as_str).filter(held).collect();
@@ -216,7 +216,7 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
         let (_, _, at) = rounds.heard.iter().find(|(other, ..)| *other == known.node)?;
         Some(words::inspector::ago(props.view.at - *at))
     };
-    // An observer gets what is committed, at its own pace; everybody else gets all, as far as the window allows.
+    // An observer gets committed entries at its own pace. All other peers get every entry that the window allows.
     let held_back = |known: &Progress| {
         let entries = (node.last_index().0 + 1).saturating_sub(known.next.0);
         if members.is_observer(known.node) { 0 } else { entries }

@@ -1,9 +1,8 @@
 //! How is a space-time diagram drawn?
 //!
-//! A lane a client and a node, a line a message, a cross where it was lost, the
-//! protocol's steps above. What stands does so until the window of time moves
-//! on; the cursor passes over it, and what comes after it is faint. The arrow
-//! keys go from message to message.
+//! Each client and node has a lane, each message a line, and each loss a cross. The protocol's steps are above the
+//! lanes. The drawing stays fixed until the time window moves. The cursor passes over it, and everything after the
+//! cursor is faint. The arrow keys move between messages.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -164,7 +163,7 @@ fn steps(row: usize, round: &Round, frame: &Frame) -> Html {
     let y = frame.head + row as f64 * ROW;
     let end = frame.window().1;
     let step = |(place, phase): (usize, &quorumscope_lab::trace::lanes::Phase)| {
-        // What began before the window begins at its edge, and its name stands where it is seen.
+        // Clip a phase that began before the window, and put its name in the visible part.
         let from = frame.x(phase.from.0 as f64).max(frame.gutter);
         let width = (frame.x(phase.to.map_or(end, |to| to.0 as f64)) - from).max(0.0);
         let both = format!("{} {}", round.name, phase.name);
@@ -231,7 +230,7 @@ fn flight(flight: &Flight, selected: bool, frame: &Frame, subjects: &Subjects, o
         selected.then_some("selected")
     );
     let way = format!("M{:.1} {:.1}L{:.1} {:.1}", from.x, from.y, to.x, to.y);
-    // Letters stand at different heights of their lines, so that lines from one place can be told apart.
+    // Letters are at different heights on their lines, to distinguish lines from the same origin.
     let at = Point::new(from.x + (to.x - from.x) * 0.34, from.y + (to.y - from.y) * 0.34);
     let scale = if frame.is_narrow() { 0.46 } else { 0.6 };
     Some(html! {
@@ -268,7 +267,7 @@ fn names(props: &NamesProps) -> Html {
         let (click, key) = nodes::pressed(on.reform(move |()| Action::Select(Some(target))));
         let x = frame.gutter - 10.0;
         let convicted = node.is_some_and(|(id, _)| view.convicted.contains_key(&id));
-        // The gutter is narrow: the seal's sign stands for the word, and on a phone for all that is told of the node.
+        // The gutter is narrow: the seal's sign replaces the word, and on a phone the node's whole description.
         let standing = |id, node| face::standing(view.role_face(node), view.part(id));
         let told = |convicted| node.map(|(id, node)| face::marked(&standing(id, node), node.lies, convicted));
         let short = node.map(|(id, node)| face::marked(&face::short_role(view, id, node), node.lies, false));

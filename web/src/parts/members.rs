@@ -83,7 +83,7 @@ fn change(wanted: &LiteMap<NodeId, Edit>) -> MembershipChange {
     }
 }
 
-/// Whether nobody would have a vote after this: every voter is taken out and nobody gets one.
+/// Whether these edits leave no voter: they remove or demote every voter and promote no node.
 fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
     let members = view.members();
     let votes = |node: &NodeId| match wanted.get(node) {

@@ -16,7 +16,7 @@ pub use crate::scene::glyph::cross;
 use crate::scene::layout::Layout;
 use crate::scene::ring::{Disk, LaneShape, LaneState, NodeShape, VoteDot, hue};
 
-/// How a node stands out.
+/// How a node is highlighted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Emphasis {
     /// The inspector shows it.
@@ -131,7 +131,8 @@ fn part_mark(shape: &NodeShape, radius: f64) -> Html {
     }
 }
 
-/// A horned mask for who lies, where nobody wears another badge: among nodes that may lie, nobody joins or leaves by halves.
+/// A horned mask for a Byzantine node. It takes the badge's place, because Byzantine protocols have no joining or
+/// leaving voters.
 fn mask(shape: &NodeShape, radius: f64) -> Html {
     let at = format!("translate({:.1} {:.1})", shape.place.x + radius * 0.76, shape.place.y - radius * 0.76);
     html! {

@@ -36,7 +36,7 @@ fn has_profiles(protocol: ProtocolName) -> bool {
     Settings::default().profile(protocol).is_some()
 }
 
-/// As few voters as bear a fault: one that crashes, or one that lies; and what stands by.
+/// The fewest voters that tolerate one crashed or Byzantine node, and the number of spare nodes.
 fn usual(protocol: ProtocolName) -> (u32, u32) {
     if protocol.signs() { (4, 1) } else { (3, 2) }
 }

@@ -1,9 +1,7 @@
-//! What stands on the stage?
+//! The stage.
 //!
-//! Two layers: what rests is drawn when an event happens, what moves with every
-//! frame. Above them the legend, which explains what is there now and nothing
-//! else, and the tools. The line that says what to try next stands below all
-//! pictures (`app::caption`).
+//! It has two layers: the static one is redrawn on each event, the moving one on each frame. Above them are the tools
+//! and the legend, which explains only what is visible now. The hint line is below all pictures (`app::caption`).
 
 use std::collections::BTreeSet;
 
@@ -42,7 +40,7 @@ pub struct Props {
     pub recent: Shared<Recent>,
     /// What is said about the selection: of an entry, who holds it.
     pub insight: Shared<Insight>,
-    /// Where everything stands.
+    /// The positions of all elements.
     pub layout: Shared<Layout>,
     /// When.
     pub time: Micros,

@@ -1,7 +1,6 @@
-//! Which moments of a run does its text name?
+//! Links from a scenario's text to moments of its run.
 //!
-//! What a scenario does by itself, with the time of each step, and the times in
-//! its words: a click goes there.
+//! The time of each step, and each time in the scenario's text, is clickable and moves the cursor there.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Step, read_span};
@@ -27,7 +26,7 @@ pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
     }
 }
 
-/// A text in which every time of the run can be clicked, and whose words explain themselves.
+/// A text with clickable times and tips for glossary terms.
 pub fn with_moments(text: &str, on: &Callback<Action>) -> Html {
     html! { <>{ for pieces(text).into_iter().map(|(piece, time)| match time {
         Some(time) => moment(piece, time, on),
@@ -52,7 +51,7 @@ fn time_text(time: Time) -> String {
     format!("{} s", time.0 as f64 / 1_000_000.0)
 }
 
-/// What a step waits for and does, in the words of scenario files without their signs.
+/// A step's condition and action, as in scenario files but without their punctuation.
 fn told(step: &Step) -> String {
     let told = step.action_text().filter(|_| step.wait.is_none()).unwrap_or_else(|| step.text());
     told.replace(['"', '{', '}', '='], "").split_whitespace().collect::<Vec<_>>().join(" ")

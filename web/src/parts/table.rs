@@ -116,7 +116,7 @@ fn cell_of(row: &Row, cell: &Cell, index: LogIndex, differs: bool, props: &Props
         differs.then_some("differs"),
     );
     let other = if differs { words::DIFFERS } else { "" };
-    // What a client wrote is no word of the field.
+    // Do not look for glossary terms in a client's data.
     let what = if look.class == EntryClass::Command {
         html! { { &look.label } }
     } else {

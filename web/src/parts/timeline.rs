@@ -26,7 +26,7 @@ use crate::words::{marks as texts, time as words};
 /// What the bar needs.
 #[derive(Properties, PartialEq)]
 pub struct Props {
-    /// What stands on it.
+    /// The timeline's contents.
     pub marks: Shared<Marks>,
     /// What a search has found.
     pub hits: Option<Shared<Vec<Hit>>>,
@@ -222,8 +222,8 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, ruler: &Ruler) 
     })
 }
 
-/// Marks that would cover each other are thinned, the weightier of two stays. An epoch that begins where the hybrid has
-/// just changed its protocol stands beside that mark: neither tells the other.
+/// Of two overlapping marks, keeps the more important. An epoch that begins right after the hybrid switched protocols
+/// appears beside that mark, because neither implies the other.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// Pixels between two marks at least.
     const ROOM: f64 = 13.0;

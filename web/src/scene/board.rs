@@ -1,8 +1,7 @@
-//! Where do the boxes of a tree stand?
+//! The layout of a block tree.
 //!
-//! A column a view, in order; the chain that leads to the newest certified box
-//! has the first lane, what was left beside it stands in lanes below. How many
-//! grids and columns fit is found here too.
+//! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
+//! lanes below. This module also computes how many grids and columns fit.
 
 use quorumscope_lab::trace::face::{Block, Tree};
 

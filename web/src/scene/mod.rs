@@ -1,4 +1,4 @@
-//! What stands where on the page?
+//! The layout of the page.
 //!
 //! Pure geometry, which the components under `parts` draw. Most of it is shared with figures.
 

@@ -6,7 +6,7 @@
 
 use super::layout::Size;
 
-/// The window for which lecture mode draws: all that stands in it can be read from afar once it fills a wall.
+/// The window size that lecture mode draws for. Projected on a wall, everything in it is readable from afar.
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
 /// Up to this width the lesson comes as a sheet, over the stage.
 const SNUG: f64 = 1180.0;

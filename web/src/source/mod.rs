@@ -86,7 +86,7 @@ pub enum Answer {
         /// Why, in one sentence.
         reason: String,
     },
-    /// How the scenario's expectations stand at the end of what is known.
+    /// The results of the scenario's expectations at the end of the known records.
     Expectations(Vec<Expectation>),
     /// The state of a question's choices at that point.
     Choices(Vec<Expectation>),
@@ -102,7 +102,7 @@ pub enum Answer {
     },
 }
 
-/// How one expectation of a scenario stands.
+/// The result of one expectation of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
     /// What was expected, as people read it.

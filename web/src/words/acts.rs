@@ -12,7 +12,7 @@ pub mod act {
     pub const LIE_OTHERWISE: &str = "Lie in another way…";
     /// What comes of it.
     pub const LIE_HINT: &str = "It lies from now on. It can sign with its own key and those of other liars. If you tick no target, the seed picks. With more liars than the protocol tolerates, agreement may break.";
-    /// Instead of the menu, where nobody counts what a node says.
+    /// Replaces the menu for a node without a vote.
     pub const LIE_NO_VOTE: &str = "It has no vote, so its lies would mean nothing: give it one first.";
     /// Before those whom a lie is meant for.
     pub const AGAINST: &str = "against ";
@@ -80,9 +80,9 @@ pub mod act {
     pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
     /// A form in which everything stays.
     pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
-    /// Nobody honest runs.
+    /// No honest voter is running.
     pub const NOBODY_TO_ASK: &str = "No honest voter is running to take the request.";
-    /// Nobody can be asked.
+    /// There is no leader to ask.
     pub const NO_LEADER: &str = "Members can change once there is a leader.";
     /// Read beside the log.
     pub const READS: &str = "Read";
@@ -90,7 +90,7 @@ pub mod act {
     pub const READ_INDEX: &str = "ask a majority";
     /// By the lease.
     pub const READ_LEASE: &str = "trust the leader's lease";
-    /// Whatever is there.
+    /// A stale read of the node's local state.
     pub const READ_STALE: &str = "may be old";
     /// Split the cluster.
     pub const PARTITION: &str = "Partition";

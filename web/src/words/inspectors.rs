@@ -38,7 +38,7 @@ pub mod inspect {
     pub const DISK: &str = "disk";
     /// Row: starts.
     pub const STARTS: &str = "starts";
-    /// Nobody.
+    /// No node.
     pub const NOBODY: &str = "nobody";
     /// Unknown.
     pub const UNKNOWN: &str = "unknown";
@@ -46,7 +46,7 @@ pub mod inspect {
     pub const LINKS: &str = "Links";
     /// What a node's machine holds.
     pub const STATE: &str = "State machine";
-    /// Nothing stands in it.
+    /// It has no contents.
     pub const EMPTY: &str = "empty";
     /// What a leader knows.
     pub const PROGRESS: &str = "Follower progress";
@@ -171,7 +171,7 @@ pub mod inspector {
         if cut { format!("mend {from} → {to}") } else { format!("cut {from} → {to}") }
     }
 
-    /// A log in a few words.
+    /// A short summary of a log.
     #[must_use]
     pub fn log(length: u64, base: LogIndex, commit: LogIndex, up: bool) -> String {
         let entries = if length == 1 { "entry" } else { "entries" };
@@ -356,13 +356,13 @@ pub mod checks {
     /// An operation waits.
     pub const WAITS: &str = "waits";
 
-    /// What single replicas have told of an operation, which proves nothing yet.
+    /// Replies of single replicas to an operation, too few to prove its result.
     #[must_use]
     pub fn not_proven(verdict: &str, by: NodeId, equal: u32, needed: u32) -> String {
         format!("{verdict} · {by}: {equal} of {needed} equal replies")
     }
 
-    /// An operation's fate in words, and how long it took to learn it.
+    /// An operation's outcome, and how long the client waited for it.
     #[must_use]
     pub fn told(what: &str, took: Span) -> String {
         let ms = took.0 as f64 / 1_000.0;

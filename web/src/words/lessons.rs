@@ -48,7 +48,7 @@ pub mod lesson {
     pub const LIVE: &str = "Live cluster";
     /// Over the list.
     pub const TRY: &str = "Try this";
-    /// Stands in the place of a time, where a step waits for something.
+    /// Replaces the time of a step that waits for a condition.
     pub const THEN: &str = "then";
     /// What a scenario does by itself.
     #[must_use]

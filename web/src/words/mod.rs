@@ -1,10 +1,8 @@
 //! What does the page say?
 //!
-//! Every word for people that is not a protocol's own stands in this folder, so
-//! that it can be translated in one place; a file for each area of the page.
-//! What a message, a role or an event is called comes from the lab
-//! (`trace::face`, `trace::why`), what a lesson says stands beside its scenario
-//! (`scenarios`).
+//! This folder has all user-facing text that is not specific to a protocol, so that it can be translated in one place.
+//! Each area of the page has a file. The names of messages, roles and events come from the lab (`trace::face`,
+//! `trace::why`). A lesson's text is beside its scenario (`scenarios`).
 
 mod acts;
 mod bar_and_help;

@@ -1,4 +1,4 @@
-//! What stands on the stage, in the logs and in the line that says what to try next?
+//! Text for the stage, the logs and the hint line.
 
 /// The stage.
 pub mod stage {
@@ -20,7 +20,7 @@ pub mod stage {
     pub const LOST: &str = "lost";
     /// Lost at a cut link.
     pub const LOST_CUT: &str = "link is cut";
-    /// Lost because nobody was there.
+    /// Lost because the receiver was down.
     pub const LOST_DOWN: &str = "receiver is down";
     /// Never left.
     pub const LOST_SENDER: &str = "sender crashed first";
@@ -62,7 +62,7 @@ pub mod log {
     /// A node's commit index.
     pub const COMMIT_INDEX: &str = "its commit index";
 
-    /// What stands in the place of a log's beginning.
+    /// Describes the compacted prefix of a log.
     pub const COMPACTED: &str = "a snapshot has replaced these entries";
 
     /// A snapshot that comes in parts.
@@ -108,7 +108,7 @@ pub mod log {
         format!("✓ {}", commit.0)
     }
 
-    /// How an entry stands.
+    /// Whether an entry is committed and durable.
     #[must_use]
     pub fn state(committed: bool, durable: bool) -> &'static str {
         match (committed, durable) {
@@ -129,7 +129,7 @@ pub mod board {
     /// What letters at the head of a grid mean, while there are any.
     pub const BATCH_KEY: &str = "A, B …: replicas hold different batches or histories for this sequence number; a vote counts for its own letter alone.";
 
-    /// What stands at a place, and which of those that differ it is.
+    /// A batch's description, with its letter among the conflicting batches.
     #[must_use]
     pub fn batch(words: &str, letter: char) -> String {
         format!("{words}, {letter} of the conflicting batches")
@@ -141,13 +141,13 @@ pub mod board {
     pub const DOWN: &str = "does not run";
     /// Nothing yet.
     pub const NOTHING: &str = "nothing has been proposed yet";
-    /// A word that has come.
+    /// A vote that has arrived.
     pub const HEARD: &str = "heard";
-    /// A word that stands for the next one too.
+    /// A vote from the previous step that also counts for this one.
     pub const COUNTS: &str = "counts from the step before";
-    /// A word that has not come.
+    /// A vote that has not arrived.
     pub const AWAITED: &str = "awaited";
-    /// A word that has not come and is not needed any more.
+    /// A vote that has not arrived and is no longer needed.
     pub const SPARE: &str = "not heard, and not needed";
     /// None is expected.
     pub const NEVER: &str = "none expected";
@@ -261,7 +261,7 @@ pub mod hints {
     pub const ELECTION: &str = "An election is on. The dots are votes: full is granted, dashed is on its way.";
     /// Soon.
     pub const ELECTION_SOON: &str = "Nobody leads. The first timer to run out asks for votes.";
-    /// Crashed, and nobody leads.
+    /// After a crash, with no leader.
     pub const NO_LEADER: &str = "Nobody leads now. The next timer to run out starts an election.";
     /// Why nothing can be decided, and what brings a stopped node back.
     #[must_use]

@@ -1,9 +1,8 @@
-//! What does it cost to be ready for liars while nobody lies?
+//! The cost of Byzantine fault tolerance when all nodes are honest.
 //!
-//! The hybrid in its two rounds, plain Raft and the protocols that always expect
-//! liars, in one loop. Raft's clients sign nothing and believe its leader. With
-//! tags in the place of signatures what is left is messages, hashes and
-//! bookkeeping. Samples take turns, so that a slow minute is slow for all.
+//! One loop compares the hybrid in its two-round mode, plain Raft and the Byzantine protocols. Raft's clients sign
+//! nothing and trust the leader. Replacing signatures with tags leaves the cost of messages, hashes and bookkeeping.
+//! Samples alternate, so a slow minute affects all contenders equally.
 
 use quorumscope_core::protocols::raft::{AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};

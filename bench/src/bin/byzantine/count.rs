@@ -81,7 +81,7 @@ struct Tape {
 /// How long each kind is done again, at least.
 const REPLAYED_NANOS: u64 = 60_000_000;
 
-/// The keys of a cluster and its clients; whatever they do is counted.
+/// The keys of a cluster and its clients. Counts every operation on them.
 #[derive(Debug)]
 pub struct Counted {
     keys: Keys,

@@ -163,8 +163,8 @@ pub struct Cost {
     formula: u64,
 }
 
-/// Each request is a batch, signed by its client; the sixth of ten decisions is looked at: whatever begins or ends is
-/// not in it.
+/// Each signed client request is one batch. Measures decision 8 in a run of 16, to exclude the start and the end
+/// of the run.
 fn cost<P: Subject>(nodes: u32, formula: u64) -> Cost {
     let setup = Setup { nodes, batch: 1, bundled: false, scheme: Scheme::Cheap, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);

@@ -10,7 +10,7 @@ const HEIGHT: f64 = 340.0;
 const PANELS: [(f64, f64, f64, f64); 2] = [(56.0, 40.0, 300.0, 240.0), (440.0, 40.0, 300.0, 240.0)];
 const COLOURS: [&str; 2] = ["#b4451f", "#1f6fb4"];
 
-/// How far below its last dot a line's name stands: that of the upper line above, that of the lower one below.
+/// The vertical offset of a line's label from its last dot: above for the upper line, below for the lower one.
 const BESIDE: [f64; 2] = [-8.0, 22.0];
 
 /// A value's place between the decades `from` and `to`, 0 to 1.

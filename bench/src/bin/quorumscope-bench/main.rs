@@ -1,8 +1,7 @@
-//! How is the peer loop asked for, and how are its figures shown?
+//! The command line and the tables of the peer benchmark.
 //!
-//! Without arguments: everybody, three nodes, 16 bytes, as a table. The loop
-//! itself, and with which settings each contender runs, stands in the library.
-//! Memory is measured by the program `memory`, whose allocator counts.
+//! Without arguments, it runs all contenders with three nodes and 16-byte commands, and prints a table. The library has
+//! the loop and each contender's settings. The program `memory` measures memory with a counting allocator.
 //!
 //! `cargo xtask bench-peers [peers|nodes|native --help]`, or without `protoc` and without `sailing`
 //! `cargo run --profile native-bench -p quorumscope-bench`

@@ -1,16 +1,14 @@
 //! A cluster state and its enabled transitions.
 //!
-//! A world is a handful of numbers: which state each node is in, which messages
-//! are on their way on each link, what the properties remember, and what is used
-//! up of the bounds. Nodes' states, messages and the outcomes of inputs are kept
-//! once and named by numbers, so that a step of the world is a look-up.
+//! A cluster state is a few numbers: each node's state, the messages in flight on each link, the history that the
+//! properties need, and how much of the bounds is used. Node states, messages and the outcomes of inputs are interned,
+//! so a transition is a table lookup.
 //!
-//! **Loss** is not a separate step. A message stays on its way until it is delivered, and a new one that finds its link
-//! full is lost or replaces one that is there; both are explored. Whatever can happen without a message can happen
-//! beside it, so nothing is missed.
+//! **Loss** is not a separate step. A message stays in flight until it is delivered. If its link is full, a new message
+//! is lost or replaces an older one, and the search explores both. Any execution without a message is also possible
+//! while that message stays in flight, so the search misses nothing.
 //!
-//! **Names do not matter.** A world's key is the lowest hash under all orders of
-//! the nodes.
+//! **Names do not matter.** A state's key is the lowest hash over all permutations of the nodes.
 //!
 //! This file defines the state. `step` computes successors, and `alike` defines equivalence.
 
@@ -38,7 +36,7 @@ const MAX_CUTS: u8 = 6;
 struct NodeSummary {
     /// Its hash under each order of the nodes.
     hashes: Box<[u128]>,
-    /// The lowest of them: the same whatever the nodes are called.
+    /// The lowest of them, which does not depend on node names.
     class: u128,
     log: Box<[Brief]>,
     term: u8,
@@ -145,7 +143,7 @@ impl Model {
         self.nodes() + self.nodes() * (self.nodes() - 1) * usize::from(self.bounds.in_flight) + 2
     }
 
-    /// Where the messages from one node to another stand.
+    /// The slots for messages from one node to another.
     pub(super) fn link(&self, from: usize, to: usize) -> core::ops::Range<usize> {
         let each = usize::from(self.bounds.in_flight);
         let link = from * (self.nodes() - 1) + if to > from { to - 1 } else { to };

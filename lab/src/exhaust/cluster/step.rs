@@ -1,8 +1,7 @@
 //! Successor states.
 //!
-//! Every move that is possible, every crash in the midst of one, and every way
-//! in which its messages find their links full; each is held against the
-//! properties at once. How one node takes its part is in `local`.
+//! The successors cover every enabled move, every crash during a move, and every way its messages can meet a full link.
+//! Each successor is checked against the properties at once. `local` computes a single node's transition.
 
 use std::sync::Arc;
 
@@ -37,7 +36,7 @@ impl Model {
             }
             for from in (0..self.bounds.nodes).filter(|from| *from != node && !stalls) {
                 for slot in self.link(usize::from(from), usize::from(node)) {
-                    // Slots of a link are sorted, so a second copy stands beside the first.
+                    // A link's slots are sorted, so duplicates are adjacent.
                     let copy =
                         slot > self.link(usize::from(from), usize::from(node)).start && state[slot - 1] == state[slot];
                     if state[slot] != 0 && !copy {

@@ -1,8 +1,7 @@
-//! Which blocks do HotStuff replicas hold, and what do they know of them?
+//! HotStuff's block tree, for display.
 //!
-//! One tree of all running replicas: who is locked on which block, whose highest
-//! certificate is for which, where each is committed. Two boxes of one view say
-//! that its leader lies.
+//! One tree merges the blocks of all running replicas. For each block it shows which replicas are locked on it, hold
+//! their highest certificate for it, or have committed it. Two blocks in one view show that its leader equivocates.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;

@@ -68,7 +68,7 @@ pub(super) fn vote(view: Term, block: Hash256, attacker: &mut Attacker<'_, Repli
     vote_of(&domain(attacker), view, block, attacker)
 }
 
-/// A certificate that nobody has voted for.
+/// A forged quorum certificate for a block that has no votes.
 fn forged(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Arc<QuorumCertificate> {
     let (domain, names_view) = (domain(attacker), attacker.config.rules.on(Rule::HotStuffCertificateNamesView));
     let certificate = attacker.certificate(|_| vote_statement(&domain, view, &block, names_view));
@@ -80,7 +80,7 @@ pub(super) fn known<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Bloc
     (0..).map_while(|place| attacker.memory.at(place)).filter_map(proposed).collect()
 }
 
-/// The block that a message proposes, in whatever epoch.
+/// The block that a message proposes, in any epoch.
 fn proposed(message: &Message) -> Option<&Arc<Block>> {
     match message {
         Message::Proposal(proposal) => Some(&proposal.block),
@@ -190,7 +190,7 @@ fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Mes
     frame(&domain(attacker), [vote(*block), vote(Hash256::of(&block.0))], attacker).map(Message::Evidence)
 }
 
-/// Everybody gives up a view that nobody is in yet.
+/// A forged timeout certificate for the next view.
 fn forged_timeouts(said: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
     let (domain, view, high) = (domain(attacker), said.view.next(), said.high.view);
     let certificate = attacker.certificate(|_| timeout_statement(&domain, view, high));

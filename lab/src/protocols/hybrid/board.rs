@@ -1,10 +1,9 @@
 //! The hybrid's vote board.
 //!
-//! In the two rounds the columns are the leader's append, the acknowledgements
-//! that make a prepare certificate, and the names that make a commit certificate
-//! of it. The leader counts them one by one; the others learn them from a
-//! certificate, all at once. Then come the alarms that end the rounds, the
-//! statements of those who have stopped, and PBFT's own grid.
+//! In the two-round mode, the columns are the leader's append, the acknowledgements that form a prepare certificate,
+//! and the signatures that form a commit certificate. The leader counts them one by one, and the other replicas learn
+//! them all at once from a certificate. Then come the alarms that end the two-round mode, the stop statements, and
+//! PBFT's own grid.
 
 use quorumscope_core::protocols::hybrid::rounds::{self, LinkStatus};
 use quorumscope_core::protocols::hybrid::{Phase, Replica};

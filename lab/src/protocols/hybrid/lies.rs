@@ -1,9 +1,8 @@
 //! How does a replica of the hybrid lie?
 //!
-//! In the two rounds with votes and stop statements that hide what was prepared,
-//! with wishes for terms far ahead, with alarms without a threat, with an end of PBFT that is none, and with
-//! certificates of which only its own signature holds; in PBFT as replicas of
-//! PBFT lie. A leader with two histories is a twin.
+//! In the two-round mode, a liar hides what was prepared in its votes and stop statements, and wishes for terms far
+//! ahead. It raises alarms without a threat, falsely claims that PBFT has ended, and sends certificates in which only
+//! its own signature is valid. In PBFT it uses PBFT's tricks. A leader with two histories is a twin.
 //!
 //! Each trick matches the messages that it changes. All others pass unchanged.
 
@@ -184,7 +183,7 @@ fn elsewhere(message: &Message, here: &Domain, attacker: &mut Attacker<'_, Repli
     })
 }
 
-/// A wish for a term that nobody else is in, a vote there, or a history in it.
+/// A wish, a vote or a history for a term far ahead of the other replicas.
 fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let far = |term: Term, attacker: &mut Attacker<'_, Replica>| {
         Term(term.0.saturating_add(1 + attacker.rng.below(FAR)).min(Term::MAX.0))
@@ -250,7 +249,7 @@ fn framed(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replic
     frame(domain, [said(ack.mark), said(other)], attacker).map(Message::Evidence)
 }
 
-/// A history that goes on where another one ends, and that nobody has.
+/// An invented history that extends the given one.
 fn made_up(mark: Mark) -> Mark {
     Mark { sequence: Sequence(mark.sequence.0 + 1), hash: Hash256::of(&mark.hash.0), ..mark }
 }

@@ -1,8 +1,7 @@
 //! PBFT's vote board.
 //!
-//! The columns are the phases of the paper (§4.2): the primary's pre-prepare,
-//! the backups' prepares, everybody's commits. A replica that has left its view
-//! shows who has asked for the next one (§4.4).
+//! The columns are the phases of the paper (§4.2): the primary's pre-prepare, the backups' prepares, and all replicas'
+//! commits. A replica that has left its view shows which replicas have asked for the next one (§4.4).
 
 use quorumscope_core::protocols::pbft::{Phase, Replica, SlotStatus};
 use quorumscope_core::quorum::Byzantine;

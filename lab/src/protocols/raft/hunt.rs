@@ -87,8 +87,8 @@ fn replication(rule: Rule) -> Plan {
             cut_time: (Span::from_millis(150), Span::from_millis(300)),
             ..busy()
         },
-        // A vote is forgotten at the first word of the new leader, and asked for again only by a request that
-        // comes later still, from a candidate whose log is no worse: late messages, and logs that lag behind.
+        // The node forgets its vote at the new leader's first message. A second vote needs an even later request, from
+        // a candidate whose log is no worse. So use late messages and lagging logs.
         Rule::VoteKeptWithinTerm => Plan {
             settings: with(close_timeouts()),
             latency: (Span::from_millis(1), Span::from_millis(80)),
@@ -250,7 +250,7 @@ fn reads(rule: Rule) -> Plan {
         Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
         // Each early answer is looked at.
         Rule::EarlyAnswerIsDurable => Plan { classes: [Class::Relaxed; 4], ..busy() },
-        // A voter with entries that nobody else has must be asked for what it missed.
+        // A voter with entries that no other node has must be asked for what it missed.
         Rule::FeederSendsCommitted => {
             Plan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy() }
         }

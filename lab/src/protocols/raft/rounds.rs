@@ -1,9 +1,8 @@
-//! Whom has a leader heard, and since when is it proven that it leads?
+//! A leader's rounds, and the last time at which a quorum confirmed its leadership.
 //!
-//! Appends carry the number of a round and their answers bring it back. A round
-//! that a quorum has answered proves that the node led when the round was sent
-//! (thesis §6.4): lease and check-quorum count from then. How long a lease lasts
-//! is a setting and not told here.
+//! Each append carries a round number, and the reply echoes it. A round that a quorum has answered proves that the node
+//! led when it sent the round (thesis §6.4). Lease and check-quorum count from that time. The lease duration is a
+//! setting, which this module does not report.
 
 use quorumscope_core::few;
 use quorumscope_core::protocols::raft::Message;

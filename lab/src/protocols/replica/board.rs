@@ -41,8 +41,8 @@ pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
     Board::Grids(grids)
 }
 
-/// Gives a letter to each of the digests that stand at one place, where there are more than one. A place is that of one
-/// instance and one protocol: what another one orders at this number is something else.
+/// Assigns letters to conflicting digests at the same position. A position belongs to one instance and one protocol:
+/// the same number in another instance or protocol is no conflict.
 fn tell_batches_apart(grids: &mut [Grid]) {
     type Place = (u64, String, Option<&'static str>);
     let place = |term: Term, group: &Group| -> Place {

@@ -78,11 +78,11 @@ impl Links {
 pub enum MessageTarget {
     /// The message of this record.
     Id(u64),
-    /// All on their way that fit, and for a while those that leave later.
+    /// All matching messages in flight, and optionally those sent for a while afterwards.
     Pattern(Pattern),
 }
 
-/// A description of messages; what is left out fits all.
+/// A filter for messages. An omitted field matches all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pattern {
@@ -95,7 +95,7 @@ pub struct Pattern {
     /// Of this kind.
     #[serde(deserialize_with = "forms::kind")]
     pub kind: Option<String>,
-    /// For how long messages that leave later are treated alike.
+    /// For how long the command also applies to messages sent later.
     #[serde(rename = "for", with = "forms::optional_duration")]
     pub lasting: Option<Span>,
 }

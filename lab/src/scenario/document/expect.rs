@@ -35,7 +35,7 @@ pub enum When {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fact {
-    /// So many live nodes lead the highest term among live nodes.
+    /// This many live nodes are leaders in the highest term among live nodes.
     Leaders(u32),
     /// This node leads.
     Leader(Selector),
@@ -51,7 +51,7 @@ pub enum Fact {
     },
     /// The highest term among live nodes, or that of these nodes.
     Term(#[serde(deserialize_with = "forms::term")] Comparison),
-    /// In their current term, these nodes have voted for this one; `None` for nobody.
+    /// In their current term, these nodes have voted for this candidate; `None` if they have not voted.
     Vote {
         /// The voters.
         node: Targets,
@@ -74,20 +74,20 @@ pub enum Fact {
         #[serde(default)]
         on: Targets,
     },
-    /// The configuration that acts.
+    /// The active configuration.
     Members {
         /// At these nodes; empty for the leader.
         #[serde(default)]
         at: Targets,
-        /// Who votes; while joint, the incoming half.
+        /// The voters; in a joint configuration, the incoming half.
         voters: Targets,
-        /// Who learns; empty for nobody.
+        /// The learners; may be empty.
         #[serde(default, deserialize_with = "forms::maybe_empty")]
         learners: Targets,
-        /// Who observes; empty for nobody.
+        /// The observers; may be empty.
         #[serde(default, deserialize_with = "forms::maybe_empty")]
         observers: Targets,
-        /// Whether an outgoing half decides with it.
+        /// Whether the configuration is joint.
         #[serde(default)]
         joint: bool,
     },
@@ -99,17 +99,17 @@ pub enum Fact {
     Invariant(#[serde(with = "forms::property")] Option<String>),
     /// This property was broken; `None` for any.
     Violation(#[serde(with = "forms::property")] Option<String>),
-    /// What clients saw could have happened one operation after the other.
+    /// The clients' history is linearizable.
     Linearizable,
     /// Within the bound after calm there is a leader and a commit.
     Live,
-    /// Every request that a client sent got an answer that it believes.
+    /// Every request that a client sent got an answer that the client accepted.
     AllAnswered,
     /// The durable snapshots of these nodes end at such an index; 0 where there is none.
     Snapshot(Comparison),
-    /// The state machines of all honest live nodes record that these were convicted of lies, and nobody else.
+    /// The state machines of all honest live nodes record convictions of exactly these nodes.
     Convicted(#[serde(with = "forms::nodes_or_nobody")] Targets),
-    /// A client that asked this, as people read it, was told this.
+    /// A client that sent this operation got this answer.
     Told {
         /// What it asked: `get x (lease)`.
         operation: String,
@@ -117,14 +117,14 @@ pub enum Fact {
         #[serde(rename = "*")]
         is: ExpectedAnswer,
     },
-    /// Of a request that was answered before a quorum had it, this became.
+    /// A request that was answered before a quorum had it has this outcome.
     Early {
         /// What was asked: `set x = 1`.
         operation: String,
         /// The outcome.
         is: Fate,
     },
-    /// So often this happened in the run.
+    /// A coverage counter satisfies this bound.
     Counted {
         /// What: the name of a counter.
         #[serde(deserialize_with = "forms::counter")]
@@ -144,11 +144,11 @@ pub enum ExpectedAnswer {
     /// This, as people read it: `1 (by lease)`.
     #[serde(rename = "is")]
     Text(String),
-    /// That it has not happened and will not.
+    /// The operation has not happened and will not.
     Failed,
-    /// That the outcome is unknown: it may have happened, or may yet.
+    /// The outcome is unknown: the operation may have happened, or may still happen.
     Unknown,
-    /// That one node has it, and nothing since.
+    /// An early answer from one node, and nothing since.
     Early,
 }
 

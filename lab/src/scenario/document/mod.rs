@@ -36,25 +36,25 @@ pub struct Scenario {
     pub protocol: ProtocolName,
     /// The nodes, sorted.
     pub nodes: Vec<NodeId>,
-    /// Those of them that vote at first, sorted; the others belong to nothing until they are added.
+    /// The initial voters, sorted. The other nodes are not members until they are added.
     pub voters: Vec<NodeId>,
     /// The zones; a node is in at most one.
     pub zones: Vec<Vec<NodeId>>,
-    /// Decides every draw of the run.
+    /// The seed for all random choices.
     pub seed: u64,
     /// When the run ends.
     pub until: Time,
-    /// What messages meet on their way.
+    /// The network's latency, loss and duplication.
     pub network: Network,
     /// How long a sync takes, uniform between two values.
     pub disk: (Span, Span),
-    /// What the log drives.
+    /// The replicated state machine.
     pub machine: MachineSetup,
     /// The protocol's settings.
     pub settings: Settings,
     /// How nodes and clients sign, where they do.
     pub signer: Scheme,
-    /// What single nodes have of their own, sorted: settings, disk, clock, and in Raft their initial state.
+    /// Per-node overrides, sorted: settings, disk, clock, and in Raft the initial state.
     pub own: Vec<NodeSetup>,
     /// Up to this index, the logs that the run begins with are committed.
     pub committed: LogIndex,
@@ -73,10 +73,10 @@ pub struct Scenario {
 pub struct Step {
     /// When; the earliest time, where the step waits.
     pub at: Time,
-    /// After how many events of the run, where several fall on the same microsecond: steps by hand say so.
+    /// The number of events that precede the step, to order it within one microsecond. Interactive steps set this.
     pub after: Option<u64>,
-    /// What it waits for. Such a step begins to wait once the step before it in the list has taken place, where that
-    /// one has the same `at`, else at its own `at`.
+    /// The step's condition. If the previous step has the same `at`, the wait begins once that step has run. Otherwise
+    /// it begins at this step's `at`.
     pub wait: Option<Wait>,
     /// Names for this step and later ones.
     pub bind: Vec<(String, Selector)>,
@@ -91,7 +91,7 @@ pub struct Step {
 pub struct Wait {
     /// What has to happen; `None` where only time has to pass.
     pub trigger: Option<Trigger>,
-    /// How long it may take; what has not happened by then is an error of the run.
+    /// The timeout. The run fails if the trigger has not fired by then.
     pub within: Option<Span>,
     /// How long after the trigger the step takes place.
     pub delay: Span,
@@ -111,7 +111,7 @@ pub enum Trigger {
     },
 }
 
-/// A word for nodes or clients, resolved when the step runs.
+/// A name for nodes or clients, resolved when the step runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
     /// This node.
@@ -120,7 +120,7 @@ pub enum Selector {
     Client(ClientId),
     /// The live leader of the highest term.
     Leader,
-    /// The same, in the words of protocols with views.
+    /// The leader, as protocols with views call it.
     Primary,
     /// The live followers.
     Followers,
@@ -151,7 +151,7 @@ impl Selector {
         ("rest", Self::Rest),
     ];
 
-    /// The selector that a word stands for. Any unknown word is a bound name.
+    /// Parses a selector. Any unknown word is a bound name.
     pub(crate) fn named(word: &str) -> Self {
         let keyword = Self::WORDS.into_iter().find(|(name, _)| *name == word).map(|(_, selector)| selector);
         let client = word.strip_prefix('c').and_then(|number| number.parse().ok());
@@ -171,5 +171,5 @@ impl core::fmt::Display for Selector {
     }
 }
 
-/// One or more selectors; together they name all that each names.
+/// One or more selectors, which name the union of their targets.
 pub type Targets = Vec<Selector>;

@@ -1,8 +1,7 @@
 //! The settings that vary from seed to seed.
 //!
-//! Each choice is drawn by itself, so that every combination comes up: zones
-//! with leases, a lost disk with short sessions. All are drawn in a fixed order,
-//! whether a plan asks for them or not.
+//! Each choice is drawn independently, so every combination occurs: zones with leases, a lost disk with short sessions.
+//! All are drawn in a fixed order, even those that the plan does not use.
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rng::Rng;

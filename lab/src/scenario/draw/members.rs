@@ -1,8 +1,7 @@
 //! Random membership changes for explorations.
 //!
-//! Nodes leave and come back, observe for a while, take the place of one that
-//! lost its disk, and hold a part of the state as an edge. All of it goes
-//! through the log, so a fault may swallow it: what matters is asked again.
+//! Nodes leave and rejoin, observe for a while, replace a node that lost its disk, or hold part of the state as an
+//! edge. Every change goes through the log, so a fault may lose it. The schedule repeats the important requests.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -77,8 +76,8 @@ impl Draw<'_> {
         }
     }
 
-    /// One or two nodes leave, join again as learners and are promoted; some of it is asked twice, as the first time
-    /// may come amid a fault. A cluster of one has nobody to take out.
+    /// One or two nodes leave, rejoin as learners and are promoted. Some requests are sent twice, because a fault may
+    /// lose the first. A single-node cluster has no node to remove.
     pub(super) fn changes(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.changes } else { 0 };
         for number in 0..count {

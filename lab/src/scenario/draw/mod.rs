@@ -1,10 +1,9 @@
 //! Random fault schedules for explorations.
 //!
-//! The seed decides. The result is a scenario in which every fault is written
-//! out as a step, so a run that fails can be looked at, shared and shortened.
-//! Faults come in the first six tenths of a run; the rest is calm, so that
-//! progress can be judged. Changes of members, and who comes from outside, are in
-//! `members`; how much of everything there is, is a plan's concern (`profile`).
+//! The seed determines the schedule. The result is a scenario with one step for each fault, so a user can inspect,
+//! share and shrink a failed run. Faults occur in the first six tenths of a run. The rest is calm, so that progress can
+//! be checked. `members` draws membership changes and joining nodes, and the plan (`profile`) sets the number of
+//! faults.
 
 pub(super) mod kind;
 mod liars;
@@ -136,7 +135,7 @@ fn settle_disks(plan: &Plan, nodes: u32, drawn: &Kind) -> Plan {
     plan
 }
 
-/// A disk hangs for ever only where the others can do without its node: nobody else is away for long, and nobody lies.
+/// A disk may hang for ever only if the cluster can spare its node: no other node is away for long, and no node lies.
 fn settle_hanging(plan: Plan, protocol: ProtocolName, nodes: u32, drawn: &Kind) -> Plan {
     let spare = if protocol.signs() { faulty(nodes) } else { nodes.saturating_sub(1) / 2 };
     if !plan.hangs_on || !drawn.hangs || spare == 0 || plan.liars != Liars::None {
@@ -158,7 +157,7 @@ fn settle_leases(mut plan: Plan, protocol: ProtocolName, drawn: &Kind) -> Plan {
     plan
 }
 
-/// A lone node has nobody to hand leadership to, and nobody to be parted from unless an edge comes.
+/// A single node cannot transfer leadership, and cannot be partitioned unless an edge joins.
 fn settle_lone(mut plan: Plan, nodes: u32) -> Plan {
     if nodes == 1 {
         (plan.transfers, plan.timeouts) = (0, 0);
@@ -250,7 +249,8 @@ impl Draw<'_> {
         if self.at_leader() { Selector::Foremost } else { Selector::Node(self.node()) }
     }
 
-    /// Whether a fault is meant for the leader. A lone node is always named: while it is down, nobody is foremost.
+    /// Whether a fault targets the leader. A single node is always named by id, because `foremost` matches no node
+    /// while it is down.
     fn at_leader(&mut self) -> bool {
         self.rng.below(100) < self.plan.at_leader_percent && self.nodes.len() > 1
     }

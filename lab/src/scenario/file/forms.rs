@@ -93,7 +93,7 @@ fn checked<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     from.deserialize_newtype_struct(form, CheckedVisitor(PhantomData))
 }
 
-/// Reads a form whose number, if it has one, stands for the default.
+/// Reads a form. If the form yields a number, returns the default.
 fn read<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<T, D::Error> {
     Ok(if let Checked::Value(value) = checked(from, form)? { value } else { T::default() })
 }

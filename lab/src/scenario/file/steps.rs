@@ -177,7 +177,7 @@ fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
     Ok(facts)
 }
 
-/// A fact in a few words.
+/// Parses a fact written as a short phrase.
 fn phrase(text: &str, names: &Names) -> core::result::Result<Fact, String> {
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["no", "node", "leads"] => Ok(Fact::Leaders(0)),

@@ -222,7 +222,7 @@ fn trigger(trigger: &Trigger) -> String {
     }
 }
 
-/// Facts in a few words, if they have such a form.
+/// Writes facts as a short phrase, if they have such a form.
 fn phrase(facts: &[Fact]) -> Option<String> {
     let word = |nodes: &[Selector]| match nodes {
         [node] => Some(node.to_string()).filter(|name| !name.contains(char::is_whitespace)),

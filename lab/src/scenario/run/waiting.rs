@@ -158,7 +158,7 @@ fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[MessageEvent]) -> bool {
         Some(Trigger::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),
         Some(Trigger::Message { arrives, pattern }) => {
             let mut meant = passing.iter().filter(|passing| passing.arrived == *arrives);
-            // Whom its words name is looked up for each message: a leader may be there by then.
+            // Resolve the pattern's selectors for each message, because a leader may exist by then.
             meant.any(|passing| {
                 Filter::new(scene.simulation, scene.bindings, pattern).is_ok_and(|filter| filter.fits(passing))
             })

@@ -1,9 +1,8 @@
 //! What can a person or a scenario do to the world?
 //!
-//! Every command is recorded, is part of the run's digest, and either works or
-//! is a clear error that changes nothing. Here is the way in and what all
-//! commands share; `ask` has those that ask a node for something, `node` those
-//! that happen to a node, `liar` makes it lie, `link` those about links and messages on them.
+//! Every command is recorded and is part of the run's digest. It either succeeds or returns an error and changes
+//! nothing. This file has the entry point and shared code. `ask` has requests to a node, `node` has node faults, `liar`
+//! makes a node Byzantine, and `link` has faults of links and messages in flight.
 
 mod ask;
 mod liar;

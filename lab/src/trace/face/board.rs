@@ -8,10 +8,10 @@ use quorumscope_core::types::{NodeId, Term};
 
 use crate::view::{Liveness, NodeView, View};
 
-/// What is known of who has said what.
+/// The votes that the nodes have seen.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Board {
-    /// A grid a replica, in the order of nodes.
+    /// One grid per replica, in node order.
     Grids(Vec<Grid>),
     /// What all replicas hold of one tree.
     Tree(Tree),
@@ -35,7 +35,7 @@ pub struct Table {
 pub struct Heading {
     /// A short name.
     pub label: String,
-    /// Its state in the whole cluster, in a few words.
+    /// A short description of its state in the whole cluster.
     pub state: String,
     /// How far it has come.
     pub reached: Reached,
@@ -78,7 +78,7 @@ pub struct Grid {
     pub term: Term,
     /// What it does.
     pub words: String,
-    /// Whether it votes: who does not is asked nothing.
+    /// Whether it is a voter. A non-voter is asked for no votes.
     pub votes: bool,
     /// Who votes: a row each.
     pub rows: Vec<NodeId>,
@@ -95,7 +95,7 @@ pub struct Group {
     pub words: String,
     /// The digest of its batch, if known. A vote counts for one digest.
     pub hash: Option<Hash256>,
-    /// Which of them it is, where running replicas hold different ones at this place: `A`, `B`.
+    /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.
     pub batch: Option<char>,
     /// How far it has come.
     pub reached: Reached,
@@ -121,7 +121,7 @@ pub struct Column {
     pub letter: &'static str,
     /// The paper's name.
     pub name: &'static str,
-    /// A mark a row.
+    /// One mark per row.
     pub marks: Vec<Mark>,
     /// How many of those make a quorum.
     pub needed: u32,
@@ -153,7 +153,7 @@ pub enum Mark {
     Awaited,
     /// It has come.
     Heard,
-    /// What the voter said in the step before counts for this one too.
+    /// The voter's vote in the previous step also counts for this one.
     Counts,
 }
 
@@ -162,33 +162,33 @@ pub(crate) fn heard_of(by: &[NodeId]) -> impl Fn(&NodeId) -> Mark {
     |voter| if by.contains(voter) { Mark::Heard } else { Mark::Awaited }
 }
 
-/// Boxes that follow each other, as far as any running replica knows them.
+/// The tree of all blocks that any running replica knows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tree {
     /// Sorted by view, parents first.
     pub blocks: Vec<Block>,
 }
 
-/// One box.
+/// One block.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     /// Its view, as the whole cluster counts it.
     pub term: Term,
-    /// Its place among the boxes of its view: more than one is a lie.
+    /// Its index among the blocks of its view. More than one block in a view is equivocation.
     pub twin: u32,
-    /// The place of the box that it follows, where that is shown.
+    /// The index of its parent, if the parent is shown.
     pub parent: Option<usize>,
     /// How many requests it has.
     pub requests: u64,
     /// Whether any replica knows that a quorum has voted for it.
     pub certified: bool,
-    /// Where it is committed.
+    /// The replicas that have committed it.
     pub committed: Vec<NodeId>,
     /// Who is locked on it.
     pub locked: Vec<NodeId>,
     /// Whose highest certificate is for it.
     pub high: Vec<NodeId>,
-    /// All of that.
+    /// All of this as text.
     pub words: String,
 }
 

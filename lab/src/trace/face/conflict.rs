@@ -1,8 +1,7 @@
 //! Conflicting commits among honest nodes.
 //!
-//! Two nodes that count different entries at one place as committed have broken
-//! what the protocol promises. The first such place says it best: with it the
-//! histories part.
+//! Two nodes that commit different entries at one position violate the protocol's safety. This module reports the first
+//! such position, where the histories diverge.
 
 use quorumscope_core::types::{LogIndex, NodeId};
 

@@ -34,7 +34,7 @@ pub struct EntryFace {
     pub class: EntryClass,
     /// Fits a log cell: `x=1`.
     pub label: String,
-    /// The whole of it in words.
+    /// The full description.
     pub text: String,
 }
 

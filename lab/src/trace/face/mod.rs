@@ -1,10 +1,9 @@
 //! Protocol-independent display data.
 //!
-//! Messages, roles, entries and outcomes become a shape, a letter, a sign and
-//! words; colour is never the only difference. Pixels, hues and motion are left
-//! to the page. Read `kinds` for the shapes of messages, `messages` for what is
-//! in them, `nodes`, `entries` and `outcomes` for the rest; then `why`, for what
-//! happened and by which rule.
+//! Messages, roles, entries and outcomes get a shape, a letter, a sign and text, so colour is never the only
+//! difference. The page chooses pixels, hues and motion. Read `kinds` for the shapes of messages, `messages` for their
+//! contents, and `nodes`, `entries` and `outcomes` for the rest. Then read `why`, which explains events and their
+//! rules.
 
 mod board;
 #[cfg(test)]

@@ -72,7 +72,7 @@ pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace 
     }
 }
 
-/// What a node is called: what it does, and where its part is about to change or it has none, that too.
+/// A node's label: its role, and a remark if its membership is changing or it has none.
 #[must_use]
 pub fn standing(look: RoleFace, part: Part) -> String {
     match (look.ring, part) {
@@ -107,7 +107,7 @@ pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
     }
 }
 
-/// What a node is called that lies, or that the cluster has convicted: what it seems to be, and that.
+/// Extends a node's label if the node lies or the cluster has convicted it.
 #[must_use]
 pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
     let marks = [(lies, "{role}, lies"), (convicted, "{role}, convicted")];
@@ -115,8 +115,8 @@ pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
     told.fold(standing.to_owned(), |standing, mark| text!(mark, role = standing))
 }
 
-/// How a node of this run could lie: the trick's name, as commands have it, and what it does. Empty where nodes believe
-/// each other.
+/// The tricks available in this run, each with its name in commands and a description. Empty for crash-tolerant
+/// protocols.
 #[must_use]
 pub fn tricks(view: &View) -> Vec<(&'static str, &'static str)> {
     Trick::of(view.runs()).map(|trick| (trick.name(), trick_words(trick))).collect()
@@ -151,7 +151,7 @@ fn trick_words(trick: Trick) -> &'static str {
     }
 }
 
-/// Whom a trick of these liars could be meant for, where it is not done to all alike: others that do not lie, or clients.
+/// The possible victims of a targeted trick of these liars: honest nodes, or clients.
 #[must_use]
 pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
     let trick = Trick::of(view.runs()).find(|known| known.name() == trick);
@@ -163,7 +163,7 @@ pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
     nodes.chain(clients).collect()
 }
 
-/// Of those whom a liar's plan names, whom its tricks are meant for.
+/// The endpoints in `against` that these tricks target.
 #[must_use]
 pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
     let tricks = || Trick::of(view.runs()).filter(|trick| tricks.iter().any(|name| name == trick.name()));
@@ -174,8 +174,8 @@ pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpo
     against.iter().filter(is_meant).copied().collect()
 }
 
-/// What a term is called: where protocols follow each other, each counts its own, and the later ones are named; so are
-/// epochs behind the first.
+/// A term's label. If protocols follow each other, each counts its own terms. The label names the later protocols, and
+/// epochs after the first.
 #[must_use]
 pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     let number = term.within_instance().0;

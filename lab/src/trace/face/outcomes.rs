@@ -18,7 +18,7 @@ use crate::view::OperationView;
 pub struct OutcomeFace {
     /// Yes, no, or unknown.
     pub sign: Sign,
-    /// In words.
+    /// The same as text.
     pub words: String,
 }
 

@@ -21,7 +21,7 @@ pub struct Subject {
     pub hash: Hash256,
 }
 
-/// All that is voted on at a time, in an order that does not depend on who looks.
+/// All subjects of votes at one time, in an order that does not depend on the viewer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subjects(Vec<(u64, Subject)>);
 

@@ -12,7 +12,7 @@ pub struct ThreatFace {
     pub step: u8,
     /// What that is called.
     pub level: &'static str,
-    /// What counts for it, in words.
+    /// The reasons for the level, as text.
     pub reasons: String,
 }
 

@@ -1,8 +1,7 @@
-//! What has the cluster decided of a node that has lied?
+//! Convictions of Byzantine nodes, for display.
 //!
-//! That a node lies is what the scenario's author knows. That it is convicted is
-//! what the cluster knows: it has decided so like a request, and each node that
-//! applies the decision records it. The two are told apart everywhere.
+//! Only the scenario knows which nodes lie. The cluster knows which nodes it has convicted: it orders a conviction like
+//! a request, and each node that applies it records it. The display always keeps the two apart.
 
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
@@ -16,7 +15,7 @@ use crate::view::{NodeView, View};
 pub struct VerdictFace {
     /// When a node applied it first.
     pub at: Time,
-    /// What its culprit has done, by which rule, and who knows of the verdict.
+    /// The culprit's offence, the rule that it broke, and which nodes know the verdict.
     pub words: String,
 }
 

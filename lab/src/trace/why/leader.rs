@@ -34,7 +34,7 @@ struct Handover<'a> {
     cut: Option<bool>,
 }
 
-/// Why `now` leads and no longer `before`. `newest_first` are the records up to the moment that is seen.
+/// Explains why leadership passed from `before` to `now`. `newest_first` are the records up to the cursor.
 #[must_use]
 pub fn why_changed<'a>(
     newest_first: impl Iterator<Item = &'a Record>,

@@ -1,11 +1,10 @@
 //! Explanations of events.
 //!
-//! Any record becomes a sentence with the values that decided, the rule and its
-//! place in the papers ([`explain`]); the records that brought it about become a
-//! chain back to its origin ([`chain`]). Each sentence states only what its
-//! record holds; what a rule is for in general stands apart, as the principle.
-//! Questions that a person asks of a node or an entry are in [`role`], [`leader`] and [`committed`].
-//! Access is a closure, so that a timeline, a live source and a file serve alike.
+//! [`explain`] turns a record into a sentence with the deciding values, the rule and its section in the papers.
+//! [`chain`] follows a record's causes back to their origin. A sentence states only what its record holds. The general
+//! purpose of a rule is a separate text, the principle. [`role`], [`leader`] and [`committed`] answer a user's
+//! questions about a node or an entry. A closure looks up records, so the source can be a timeline, a live cluster or a
+//! file.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::{NodeId, RecordId, Time};
@@ -75,12 +74,12 @@ pub struct Chain {
     pub origin: Origin,
 }
 
-/// The record that answers a question, and its words.
+/// The record that answers a question, and its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// Where to jump, and where the chain of causes starts.
     pub record: RecordId,
-    /// In words.
+    /// The answer as text.
     pub explanation: Explanation,
 }
 
