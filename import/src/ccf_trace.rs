@@ -3,10 +3,11 @@
 //! The test driver writes a counter as `h_ts`, and a real node writes a date. Each event shows the state before the
 //! function does its work, so a change appears with the member's next event.
 
+use quorumscope_story::time::wall_time;
 use quorumscope_story::{Axis, SpanKind, Story};
 use serde_json::Value;
 
-use crate::draft::{number, plain, wall_time};
+use crate::draft::{number, plain};
 use crate::raft_trace::{self, Act, Event, Message, MessageKind};
 use crate::reader::Document;
 

@@ -189,23 +189,3 @@ pub(crate) fn plain(value: &serde_json::Value) -> String {
 pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
     plain(value).parse().ok()
 }
-
-/// The time at the start of a text, as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`. Without a zone it
-/// counts as UTC. The result is in microseconds since 1970.
-#[must_use]
-pub fn wall_time(text: &str) -> Option<At> {
-    let part = |from: usize| text.get(from..from + 2)?.parse::<u8>().ok();
-    let date =
-        time::Date::from_calendar_date(text.get(..4)?.parse().ok()?, part(5)?.try_into().ok()?, part(8)?).ok()?;
-    let seconds = date.with_hms(part(11)?, part(14)?, part(17)?).ok()?.assume_utc().unix_timestamp();
-    let rest = text.get(19..)?.trim_start_matches(['.', ',']);
-    let (fraction, zone) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
-    let micros: i64 = format!("{fraction:0<6.6}").parse().ok()?;
-    let ahead = zone.strip_prefix(['+', '-']).and_then(|digits| {
-        let (hours, minutes) = digits.split_at_checked(2)?;
-        let minutes =
-            hours.parse::<i64>().ok()? * 60 + minutes.trim_start_matches(':').get(..2)?.parse::<i64>().ok()?;
-        Some(if zone.starts_with('-') { -minutes } else { minutes })
-    });
-    Some((seconds - ahead.unwrap_or(0) * 60) * 1_000_000 + micros)
-}

@@ -1,9 +1,10 @@
 //! Reads the state traces of etcd-io/raft (build tag `with_tla`): one zap JSON line for each event.
 
+use quorumscope_story::time::wall_time;
 use quorumscope_story::{At, Axis, Story};
 use serde_json::Value;
 
-use crate::draft::{number, plain, wall_time};
+use crate::draft::{number, plain};
 use crate::raft_trace::{self, Act, Event, Message, MessageKind};
 use crate::reader::Document;
 

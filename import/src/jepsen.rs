@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use quorumscope_story::time::wall_time;
 use quorumscope_story::{At, Axis, LaneKind, LineId, MarkKind, SpanKind, Story};
 
-use crate::draft::{Draft, MAX_LANES, wall_time};
+use crate::draft::{Draft, MAX_LANES};
 use crate::history::{Action, History, NIL, Operation, Outcome, Point};
 use crate::merge;
 use crate::reader::Document;

@@ -32,6 +32,5 @@ mod tlc;
 mod what_if;
 
 pub use convert::{ConvertError, Converted, Target, convert};
-pub use draft::wall_time;
 pub use reader::{MAX_HELD_BYTES, Reader};
 pub use what_if::{WhatIfError, what_if};

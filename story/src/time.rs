@@ -1,7 +1,8 @@
-//! Writes points and durations for people.
+//! Writes points and durations for people, and reads a point.
 
 use ::time::UtcDateTime;
 
+use crate::logs::stamp;
 use crate::{At, Axis};
 
 /// A point on an axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
@@ -17,6 +18,13 @@ pub fn format(axis: Axis, at: At) -> String {
         }
         Axis::Step => format!("step {at}"),
     }
+}
+
+/// The time at the start of a text, as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`. Without a zone it
+/// counts as UTC.
+pub fn wall_time(text: &str) -> Option<At> {
+    let (stamp, _) = stamp::leading(&text.replacen(',', ".", 1))?;
+    [(11, "24"), (14, "60"), (17, "60")].iter().all(|&(at, limit)| &text[at..at + 2] < limit).then_some(stamp.at)
 }
 
 /// The time of day of a point on [`Axis::Wall`]: `23:28:44.203` (UTC).
@@ -54,6 +62,18 @@ mod tests {
         assert_eq!(format(Axis::Wall, 1_797_636_573_308_000), "2026-12-18 23:29:33.308");
         assert_eq!(format(Axis::Elapsed, 12_345_678), "12.345 s");
         assert_eq!(format(Axis::Step, 7), "step 7");
+    }
+
+    #[test]
+    fn a_wall_time_has_a_point_or_a_comma_and_fits_a_clock() {
+        for text in ["2026-12-18 23:29:33,308{GMT}", "2026-12-19T00:29:33.308+01:00", "2026-12-18T23:29:33.308Z, a"] {
+            assert_eq!(wall_time(text), Some(1_797_636_573_308_000), "{text}");
+        }
+        assert_eq!(
+            ["06:00:00", "06:00:01.5:00"].map(|clock| wall_time(&format!("1970-01-01 {clock}"))),
+            [Some(21_600_000_000), Some(21_601_500_000)]
+        );
+        assert_eq!(["1970-01-01 06:61:00", "2026-02-30 06:00:00", "soon"].map(wall_time), [None; 3]);
     }
 
     #[test]

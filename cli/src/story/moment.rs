@@ -31,12 +31,10 @@ fn within(story: &Story, at: At) -> Option<At> {
 /// `2026-12-18 23:28:44.203` in UTC. A time without a date is its first occurrence in the story.
 fn wall(story: &Story, text: &str) -> Option<At> {
     let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
-    let mut parts = clock.splitn(3, ':');
-    let mut below = |limit: u8| parts.next()?.parse::<u8>().ok().filter(|part| *part < limit).map(At::from);
-    let minutes = below(24)? * 60 + below(60)?;
-    let seconds = micros(&format!("{}s", parts.next().unwrap_or("0"))).filter(|us| *us < 60_000_000)?;
+    // The seconds may be left out.
+    let of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
     let days = (story.begin.div_euclid(DAY_US)..=story.end.div_euclid(DAY_US)).take(MAX_DAYS);
-    days.filter_map(|day| within(story, day.checked_mul(DAY_US)?.checked_add(minutes * 60_000_000 + seconds)?))
+    days.filter_map(|day| within(story, day.checked_mul(DAY_US)?.checked_add(of_day)?))
         .find(|at| date.is_empty() || time::format(Axis::Wall, *at).split(' ').next() == Some(date))
 }
 

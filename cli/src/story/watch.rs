@@ -137,8 +137,10 @@ async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<An
     while !recording.has_answer() {
         let answer = if recording.has_asked_all() { None } else { answers.recv().await };
         let Some(answer) = answer else {
-            let problems = recording.story().problems.join(" ");
-            return Err(Failure::environment(format!("{problems} Check each URL, and for https the certificates.")));
+            // The members mostly fail for one reason, so the first stands for all.
+            let first = recording.story().problems.into_iter().next().unwrap_or_default();
+            let hint = "No member answers; check each URL, and for https the certificates.";
+            return Err(Failure::environment(format!("{first} {hint}")));
         };
         lines += &take(recording, answer);
     }

@@ -99,9 +99,10 @@ fn the_page_gets_the_story_and_a_foreign_host_does_not() {
 
 #[test]
 fn watch_ends_when_no_member_answers_and_shows_no_password() {
-    let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1"]);
+    let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
     let line = text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{line}");
     assert!(line.contains("http://127.0.0.1:1 never gave a status") && !line.contains("secret"), "{line}");
+    assert_eq!(line.matches("never gave a status").count(), 1, "{line}");
     assert!(refused(&["watch", "etcd", "https://127.0.0.1:1"]).contains("--cacert"));
 }

@@ -4,7 +4,7 @@
 //! before lines that only fit one. A finding is sure only if the logs also rule out the causes that look alike.
 //! `docs/logs.md` describes the rules for their users.
 
-use super::event::{Event, Failure, What, Who};
+use super::event::{Event, Failure, MAX_FOLD, What, Who};
 use super::leaders::Led;
 use super::scene::{BEFORE, MAX_READ, SLACK, Scene};
 use super::stamp::SECOND;
@@ -15,6 +15,8 @@ use crate::{At, Cause};
 const STOPPING: i64 = 90 * SECOND;
 /// A process that is back this soon was not first paused or cut off and then killed by a health check.
 const QUICK_RESTART: i64 = 5 * SECOND;
+/// etcd's prober reports an offset of clocks every 30 s, so its next report comes within this time.
+const PROBE: i64 = 31 * SECOND;
 
 /// A cause with its proof.
 pub(super) struct Finding<'a> {
@@ -39,6 +41,7 @@ fn finding<'a>(
 /// `lease` is the shortest silence that any leader has logged.
 pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> {
     let found = ordered(scene)
+        .or_else(|| initialised(scene))
         .or_else(|| transfer(scene))
         .or_else(|| slow_disk(scene))
         .or_else(|| process_ended(scene))
@@ -60,53 +63,10 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         );
     }
     found.sure &= !scene.cluster.rough_clocks || stated(found.cause);
-    found.sure &= !scene.cluster.mixed;
+    found.sure &= !scene.cluster.mixed && !scene.may_have_two_lanes();
     found.story = format!("{} {}", found.story, scene.election());
     found.lines.extend(scene.missed.into_iter().chain(scene.next.map(|next| next.line)));
     found
-}
-
-/// What to look at next.
-pub(super) fn advice(scene: &Scene, cause: Cause) -> String {
-    let (name, metric) = (scene.name, scene.cluster.reader.disk_metric);
-    match cause {
-        Cause::ProcessEnded => format!(
-            "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
-             a reboot."
-        ),
-        Cause::Shutdown => {
-            format!("Find what stopped {name}: a deployment, a drain, a failed health check or an operator.")
-        }
-        Cause::Paused => format!(
-            "On the host of {name}, look at CPU throttling, steal time and swapping, and for a snapshot or migration \
-             of the virtual machine."
-        ),
-        Cause::SlowDisk => {
-            format!("Look at {metric} and iostat on that host, and for backups or other writers on the same disk.")
-        }
-        Cause::NetworkCut => {
-            format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
-        }
-        Cause::OneWayCut => format!(
-            "Connect to the peer port from {name} and to {name}; look for a firewall rule or a network policy that \
-             drops one direction."
-        ),
-        Cause::Transfer => {
-            "Find who asked for the transfer: an operator, or a tool for upgrades or defragmentation.".to_owned()
-        }
-        Cause::ConfigurationChange => {
-            format!("Find who removed {name}: an operator, an autoscaler or the server's autopilot.")
-        }
-        Cause::QuorumLost => format!("Look at the followers first; {name} only noticed that they were gone."),
-        Cause::Disrupted => "Find why that member did not hear the leader. Pre-vote keeps such a member from raising \
-                             its term."
-            .to_owned(),
-        Cause::Clock => format!("Look at the time service of {name}, and for a suspended or migrated virtual machine."),
-        Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this time."),
-        Cause::Unknown => {
-            format!("Look at {metric}, CPU load and packet loss on the host of {name}; short stalls leave no line.")
-        }
-    }
 }
 
 /// The leader was told to stop, or was removed. Consul and Nomad remove themselves when they leave.
@@ -139,6 +99,14 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::ConfigurationChange, true, story, [stop, removal]))
 }
 
+/// Vault sets up a new cluster in one term, and leads it in the next.
+fn initialised<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let end = scene.led.own_end.filter(|end| end.what == What::Started)?;
+    let line = scene.own_before().find(|e| e.what == What::Initialised && end.at - e.at < QUICK_RESTART)?;
+    let story = format!("{} set up the cluster and then started Raft again. This is no fault.", scene.name);
+    Some(finding(Cause::Shutdown, true, story, [Some(line), Some(end)]))
+}
+
 fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let near = |event: &Event| (event.at - scene.lost).abs() <= 2 * SECOND;
     let taken = scene.taken;
@@ -151,9 +119,13 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
     let closed = scene.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
     let story = format!("{name} handed its leadership to {to} at {}.", of_day(at));
-    // A server that logs handovers, and has not logged this one, has no log of that time.
-    let logged = scene.has_log() && (handed.is_some() || !scene.cluster.reader.followers_name_leaders);
-    if closed.is_some() && !logged {
+    // A leader that has logged neither the handover nor its new role has no log of that time.
+    let ended = scene.led.own_end.is_some_and(|end| end.what != What::Started);
+    let logged = scene.has_log() && (handed.is_some() || (ended && !scene.cluster.reader.logs_handovers));
+    // A log that shows no reason for a process that is gone at once was filtered.
+    let unexplained = closed.is_some_and(|closed| closed.at < at + 2 * SECOND)
+        && !scene.own_after().any(|event| event.what == What::Stopping && event.at < at + BEFORE);
+    if closed.is_some() && (!logged || unexplained) {
         let story = format!("{story} Its connections then closed, so it was probably being stopped.");
         return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
     }
@@ -186,7 +158,9 @@ fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, first) = (scene.name, scene.own_after().next());
-    if first.is_some_and(|event| event.what != What::Started) {
+    // Where members are mixed, the leader's later lines and its stop may be left out.
+    let dropped = scene.cluster.mixed && !scene.cluster.reader.logs_handovers;
+    if dropped || first.is_some_and(|event| event.what != What::Started) {
         return None;
     }
     let by = scene.elected();
@@ -209,13 +183,14 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (sure, story) = match (closed, first) {
         (Some(closed), _) if !ran_on => {
             let (witness, at) = (scene.cluster.name(closed.me), of_day(closed.at));
-            let log = if scene.has_log() {
-                "its own log breaks off without a shutdown"
-            } else {
-                "without its log, an orderly stop fits too"
+            let sure = scene.has_log() && (first.is_some() || rules_out_stop(scene, closed));
+            let log = match scene.log_end() {
+                _ if sure => "its own log breaks off without a shutdown".to_owned(),
+                Some(end) => format!("its log ends at {}; if lines are missing, an orderly stop fits too", of_day(end)),
+                None => "without its log, an orderly stop fits too".to_owned(),
             };
             (
-                scene.has_log(),
+                sure,
                 format!("The process of {name} ended: {witness} found its connection closed at {at}, and {log}.{back}"),
             )
         }
@@ -229,6 +204,15 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     };
     let fault = closed.map(|closed| (closed.at.min(scene.onset), closed.at, String::new()));
     Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [closed, first]) })
+}
+
+/// A log that just ends may have been collected before its writer stopped. The others can tell that it was not stopped:
+/// it handed nothing over to the winner. If they reach it again, its log surely lacks lines.
+fn rules_out_stop(scene: &Scene, closed: &Event) -> bool {
+    let mut later = scene.cluster.since(closed.me, closed.at).take(MAX_READ);
+    scene.cluster.reader.logs_handovers
+        && scene.next.is_none_or(|next| next.line.what == What::Won)
+        && !later.any(|event| event.what == What::Reached && event.peer == Some(scene.leader))
 }
 
 /// The leader says how long it stalled. A heartbeat also waits for a disk or for a lock, but then other lines go on.
@@ -251,6 +235,10 @@ fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 /// A leader that runs notices soon that it is cut off. One that notices nothing did not run.
 fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
+    // Where members are mixed, the lines that break the silence may be left out.
+    if scene.cluster.mixed {
+        return None;
+    }
     let (name, reader) = (scene.name, scene.cluster.reader);
     let end = scene.led.own_end.filter(|end| !matches!(end.what, What::Started | What::Stopping))?;
     let woke = scene.own_after().next()?;
@@ -302,8 +290,15 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             .since(who, end.at - SECOND)
             .next()
             .is_some_and(|e| e.what != What::Started && e.at < end.at + BEFORE);
-        let mut closed =
-            scene.failures_from(Failure::Closed).filter(|e| e.peer == Some(who) && e.at <= end.latest() + SECOND);
+        // A member that joins or restarts refuses connections for a moment.
+        let reached = |since: At| {
+            let mut later =
+                cluster.before(scene.leader, end.at).take(MAX_READ).take_while(|e| e.at >= since - MAX_FOLD);
+            later.any(|e| e.what == What::Reached && e.peer == Some(who) && e.last >= since)
+        };
+        let mut closed = scene
+            .failures_from(Failure::Closed)
+            .filter(|e| e.peer == Some(who) && e.at <= end.latest() + SECOND && !reached(e.last));
         stop.or_else(|| closed.next().filter(|_| !runs))
     };
     let stalled = |who: Who| {
@@ -419,14 +414,38 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 /// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
 fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let own = scene.cluster.before(scene.leader, scene.lost + BEFORE).take(MAX_READ);
-    let jump = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE)?;
+    let Some(jump) = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE) else {
+        return drifted(scene);
+    };
     let story = format!("The clock of {} jumped back by {} at about this time.", scene.name, duration(jump.took));
     Some(finding(Cause::Clock, false, story, [Some(jump)]))
+}
+
+/// etcd's prober finds a new offset between the leader's clock and another. An offset that was there before ends no
+/// term, since Raft compares no clocks.
+fn drifted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (cluster, from) = (scene.cluster, scene.onset - BEFORE);
+    let of_leader = |e: &&Event| e.what == What::Drift && (e.me == scene.leader || e.peer == Some(scene.leader));
+    let first = |who: Who| {
+        let lines = cluster.since(who, from - 3 * PROBE).take(MAX_READ).take_while(|e| e.at < scene.lost + PROBE);
+        lines.filter(of_leader).min_by_key(|e| e.at)
+    };
+    let drift = (0..cluster.members.len()).filter_map(first).min_by_key(|e| e.at).filter(|e| e.at >= from)?;
+    // A log that begins later does not show that the offset is new.
+    cluster.members[drift.me].log.filter(|&(begin, _)| begin < drift.at - PROBE)?;
+    let (writer, peer, by) = (cluster.name(drift.me), cluster.name(drift.peer?), duration(drift.took));
+    let story = format!(
+        "At {}, {writer} first found the clock of {peer} {by} behind its own. A clock was set, or a machine was \
+         suspended.",
+        of_day(drift.at)
+    );
+    Some(finding(Cause::Clock, false, story, [Some(drift)]))
 }
 
 fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {
     let (name, timeout) = (scene.name, scene.failures_to(Failure::TimedOut).next());
     let story = match (scene.has_log(), scene.own_after().next()) {
+        _ if scene.cluster.mixed => "A file mixes members, so the lines that would tell are left out.".to_owned(),
         (false, _) => format!(
             "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to \
              the others."

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::READERS;
 use super::event::{Event, NOBODY, What, Who, Worth};
 use super::gather::{Gathered, MAX_MEMBERS, Names, Source};
+use super::mixed;
 use super::table::Reader;
 use super::writers::{self, UNIQUE_ID, resolve};
 use crate::{At, Lane, Story};
@@ -122,7 +123,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     let found = writers::writers(&gathered, &ours, &story.files);
     let mut events = std::mem::take(&mut gathered.events);
     events.retain(|event| ours.binary_search(&event.source).is_ok());
-    let mixed = drop_unsigned(&mut events, &gathered, story);
+    let mixed = mixed::separate(&mut events, &gathered, story);
     let Gathered { sources, names, .. } = &gathered;
     let mut roster = Roster { names, keys: Vec::new(), full: false };
     let telling: BTreeSet<usize> = events.iter().filter(|e| e.what != What::ClockJump).map(|e| e.source).collect();
@@ -148,27 +149,6 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
     Some(cluster)
-}
-
-/// Where the lines of members alternate without a tag, any of them may have written a line that names no writer.
-/// Returns whether a file does that.
-fn drop_unsigned(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
-    let mut turns = BTreeMap::<usize, (Who, usize)>::new();
-    for event in events.iter().filter(|event| event.signed) {
-        let me = resolve(&gathered.names, event.me, event.at);
-        let (last, count) = turns.entry(event.source).or_insert((me, 1));
-        *count += usize::from(std::mem::replace(last, me) != me);
-    }
-    turns.retain(|&source, (_, count)| *count > gathered.sources[source].writers.len());
-    events.retain(|event| event.signed || !turns.contains_key(&event.source));
-    let files: BTreeSet<usize> = turns.keys().map(|&source| gathered.sources[source].file).collect();
-    story.problems.extend(files.into_iter().map(|file| {
-        let name = &story.files[file];
-        format!(
-            "{name} mixes members, so its lines that name no writer are left out; give each member a file of its own."
-        )
-    }));
-    !turns.is_empty()
 }
 
 fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Option<()> {
@@ -243,9 +223,10 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         // A member that replaces another often takes its name.
         let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
         if lane.id.is_none() && lane.address.is_none() {
-            story
-                .missing
-                .push(format!("No line tells which member wrote {name}, so it may have a second lane under its id."));
+            story.missing.push(format!(
+                "No line tells which member wrote {name}, so it may have a second lane under its id; add that \
+                 member's log from its last start."
+            ));
         }
         lane.id.take_if(|id| *id == name);
         taken.insert(name.clone());

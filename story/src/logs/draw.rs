@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::advice::advice;
 use super::cluster::Cluster;
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
@@ -88,6 +89,7 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
         let ending = led.until.filter(|_| n >= skipped).map(|until| {
             let scene = Scene::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
             let found = cause::explain(&scene, lease);
+            let next = advice(&scene, &found);
             let lines =
                 quotes.all(found.lines.into_iter().chain(scene.missed.is_none().then_some(led.own_end).flatten()));
             match found.fault {
@@ -97,7 +99,6 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
                 }
                 None => {}
             }
-            let next = cause::advice(&scene, found.cause);
             Ending { cause: found.cause, sure: found.sure, explanation: found.story, next, lines }
         });
         let lines = quotes.all([led.line]);
@@ -154,16 +155,22 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         What::SnapshotSaved => (MarkKind::Snapshot, format!("{me} saved a snapshot.")),
         What::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
         What::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
-        What::Names | What::Joined | What::Replayed | What::TransferBegun => return None,
+        What::Names | What::Joined | What::Replayed | What::Initialised | What::TransferBegun => return None,
         What::Follower | What::Follows | What::HigherTerm | What::StopsSending => return None,
-        What::Campaign | What::PreVoteWon | What::Asked | What::GotVote => return None,
+        What::Campaign | What::PreVoteWon | What::Asked | What::GotVote | What::Leads => return None,
     })
 }
 
-/// The events that are news: a change of members once, and contact only after it was lost.
+/// The events that are news: a stop and a change of members once, and contact only after it was lost.
 fn news(cluster: &Cluster) -> Vec<&Event> {
     let (mut lost, mut changes, mut voters) = (BTreeSet::new(), BTreeSet::new(), None);
+    let mut stopping = BTreeSet::new();
     let is_news = |event: &&Event| match event.what {
+        What::Stopping => stopping.insert(event.me),
+        What::Started => {
+            stopping.remove(&event.me);
+            true
+        }
         What::Silent | What::Unreachable => {
             lost.insert((event.me, event.peer));
             true

@@ -20,6 +20,7 @@ pub(super) const READER: Reader = Reader {
     logs_silence: false,
     shortest_stall_us: 500 * MS,
     followers_name_leaders: true,
+    logs_handovers: true,
     without_votes: "The logs hold no votes. etcd writes them at the level info.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",
 };
@@ -65,6 +66,8 @@ const SENTENCES: &[Sentence] = &[
     (What::Replayed, "published local member to cluster through raft",
         &[ME, CLUSTER, ("local-member-attributes", "{Name:<my_name> <_>")]),
     (What::Stopping, "received signal; shutting down", &[]),
+    // An etcd that is embedded in another program, such as k3s, logs no signal.
+    (What::Stopping, "closing etcd server", &[]),
     (What::TransferBegun, "leadership transfer starting", &[ME]),
     (What::Unreachable, "lost TCP streaming connection with remote peer", &[ME, PEER, ERROR]),
     (What::Unreachable, "peer became inactive<_>", &[("peer-id", "<peer>"), ERROR]),

@@ -14,6 +14,8 @@ pub(super) enum What {
     Started,
     /// It has applied its old log. Changes of members before this line are old ones.
     Replayed,
+    /// It has set up a new cluster, and starts its Raft library again.
+    Initialised,
     /// It was told to stop.
     Stopping,
     /// It has become a follower in `term`.
@@ -42,6 +44,8 @@ pub(super) enum What {
     Heard,
     /// It leads `term`.
     Won,
+    /// It leads. The line only tells who wrote the victory before it.
+    Leads,
     /// In term `was`, it has learnt of the higher `term` from `peer`.
     HigherTerm,
     /// It has stopped leading, since it does not hear a quorum.
@@ -156,7 +160,14 @@ impl Failure {
     /// Reads the text of a network error. Go writes the first letter in lower case, and Rust in upper case.
     pub fn of(error: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-        if has(&["connection refused", "EOF", "onnection reset", "roken pipe", "it closed the connection"]) {
+        if has(&[
+            "connection refused",
+            "actively refused",
+            "EOF",
+            "onnection reset",
+            "roken pipe",
+            "it closed the connection",
+        ]) {
             Self::Closed
         } else if has(&["timeout", "timed out", "no route to host", "unreachable", "deadline exceeded", "no ping"]) {
             Self::TimedOut

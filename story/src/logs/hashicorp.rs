@@ -23,6 +23,7 @@ pub(super) const READER: Reader = Reader {
     logs_silence: true,
     shortest_stall_us: 500 * MS,
     followers_name_leaders: false,
+    logs_handovers: false,
     without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",
 };
@@ -49,7 +50,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Heard, "rejecting <_> request since <_>", &[("from", "<peer>"), ("candidate", "<peer>"),
         ("leader", "<leader>"), ("leader-id", "<leader>"), ("last-index", "<index>")]),
     (What::Won, "election won", &[TERM]),
-    (What::Names, "entering leader state", &[("leader", "<me>")]),
+    (What::Leads, "entering leader state", &[("leader", "<me>")]),
     // This line comes with every new leader. It is no change of members.
     (What::Names, "added peer, starting replication", &[PEER]),
     (What::HigherTerm, "peer has newer term, stopping replication", &[PEER]),
@@ -76,7 +77,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Heard, "Rejecting vote request from <peer> since we have a leader: <leader>", &[]),
     (What::Heard, "Rejecting vote request from <peer> since <_>", &[]),
     (What::Won, "Election won. <_>", &[]),
-    (What::Names, "Node at <me> [<_>] entering Leader state", &[]),
+    (What::Leads, "Node at <me> [<_>] entering Leader state", &[]),
     (What::HigherTerm, "peer <peer> has newer term, stopping replication", &[]),
     (What::SteppedDown, "Failed to contact quorum of nodes, stepping down", &[]),
     (What::Silent, "Failed to contact <peer> in <took>", &[]),
@@ -89,6 +90,8 @@ const SENTENCES: &[Sentence] = &[
     (What::SnapshotSaved, "Snapshot to <index> complete", &[]),
     // The applications.
     (What::Names, "starting", &[("raft-address", "<me>")]),
+    (What::Names, "creating Raft", &[("config", "<_> LocalID:<me>, <_>")]),
+    (What::Initialised, "root token generated", &[]),
     (What::Joined, "Adding LAN server", &[("server", "<peer_name> (Addr: tcp/<peer>)<_>")]),
     (What::Joined, "adding server",
         &[("server", "<peer_name> (Addr: <peer>)<_>"), ("name", "<peer_name>"), ("addr", "<peer>")]),

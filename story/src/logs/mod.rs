@@ -3,10 +3,11 @@
 //! While bytes come: `frame` cuts lines, `record` takes them apart, a server's table (`etcd`, `hashicorp`) gives them a
 //! meaning (`event`), and `gather` keeps the events in bounded memory.
 //!
-//! At the end: `writers` finds who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
+//! At the end: `writers` and `mixed` find who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
 //! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends, and
 //! `roles` and `draw` write the story.
 
+mod advice;
 mod cause;
 mod clocks;
 mod cluster;
@@ -19,11 +20,12 @@ mod frame;
 mod gather;
 mod hashicorp;
 mod leaders;
+mod mixed;
 mod quorumscope;
 mod record;
 mod roles;
 mod scene;
-mod stamp;
+pub(crate) mod stamp;
 mod table;
 mod writers;
 

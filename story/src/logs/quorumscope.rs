@@ -17,6 +17,7 @@ pub(super) const READER: Reader = Reader {
     steps_down_within_us: 600 * MS,
     shortest_stall_us: 100 * MS,
     followers_name_leaders: true,
+    logs_handovers: true,
     logs_silence: false,
     without_votes: "The logs hold no votes. A Quorumscope node does not write them.",
     disk_metric: "consensus_disk_wait_seconds",

@@ -1,6 +1,6 @@
 //! The lines around the end of one leadership, and the questions that `cause` asks of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
 use super::event::{Event, Failure, MAX_FOLD, What, Who};
@@ -127,6 +127,21 @@ impl<'a> Scene<'a> {
     /// Whether the leader's log begins before the end. A quiet log can stop long before its writer does.
     pub fn has_log(&self) -> bool {
         self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
+    }
+
+    /// The time of the last line of the leader's log, if that log ends before the change.
+    pub fn log_end(&self) -> Option<At> {
+        let (_, last) = self.cluster.members[self.leader].log?;
+        (self.has_log() && self.own_after().next().is_none() && last <= self.elected()).then_some(last)
+    }
+
+    /// Whether the leader is the writer that no line names, or may be.
+    pub fn may_have_two_lanes(&self) -> bool {
+        let anonymous = |who: Who| self.cluster.members[who].anonymous;
+        let names_leader = |event: &Event| [event.peer, event.leader].contains(&Some(self.leader));
+        let unnamed: BTreeSet<Who> = self.events().map(|event| event.me).filter(|&who| anonymous(who)).collect();
+        let is_other = |who: Who| self.events().any(|event| event.me == who && names_leader(event));
+        anonymous(self.leader) || !unnamed.into_iter().all(is_other)
     }
 
     /// The first line in which another member finds the leader's process gone, up to the election.

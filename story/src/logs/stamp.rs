@@ -19,7 +19,7 @@ const MAX_DURATION: f64 = 365.0 * 86_400e6;
 
 /// A time as a line tells it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(crate) struct Stamp {
     /// UTC; local time if `zoned` is false.
     pub at: At,
     pub zoned: bool,
@@ -49,7 +49,7 @@ pub(super) fn nearest_zone(us: i64) -> i64 {
 }
 
 /// Reads `2026-12-18T22:53:38.599+0530` or `2026/12/18 22:53:38` from the start of `text`, and returns the rest.
-pub(super) fn leading(text: &str) -> Option<(Stamp, &str)> {
+pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
     let head: &[u8; 11] = text.as_bytes().first_chunk()?;
     if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ')) {
         return None;

@@ -38,6 +38,8 @@ pub(super) struct Reader {
     pub shortest_stall_us: i64,
     /// Followers log each change of leader.
     pub followers_name_leaders: bool,
+    /// A leader logs its handovers, and hands over when it is stopped.
+    pub logs_handovers: bool,
     /// What to say if the logs hold no vote.
     pub without_votes: &'static str,
     /// Where the server shows the latency of its disk.

@@ -75,7 +75,8 @@ fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
 /// The first writer of each of `ours`, where the lines tell it.
 ///
 /// hashicorp/raft's JSON never names the writer. It is the member that the source never calls a peer, and that writes
-/// no other source at that time. Other sources without a writer continue a file of the same name.
+/// no other source at that time. Other sources without a writer continue a file of the same name, or belong to the
+/// member whose name their file or host has.
 pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> BTreeMap<usize, Who> {
     let Gathered { sources, names, events, .. } = gathered;
     let resolved = |set: &BTreeSet<Who>, at| set.iter().map(|&who| resolve(names, who, at)).collect::<BTreeSet<_>>();
@@ -90,9 +91,8 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         );
     }
     let members: BTreeSet<Who> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
-    let in_raft = |what| {
-        matches!(what, What::Follower | What::Campaign | What::TimedOut | What::Heard | What::Silent | What::Configured)
-    };
+    // An agent that is no server logs these too.
+    let in_raft = |what| !matches!(what, What::Stopping | What::ClockJump);
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
     // Each round can settle one more member of a cluster of seven.
@@ -118,6 +118,18 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         let only = families.get(&family(&sources[n], files)).filter(|all| all.len() == 1).and_then(BTreeSet::first);
         if let Some(who) = only.copied().or(before).filter(|who| !peers[&n].contains(who)) {
             found.entry(n).or_insert(who);
+        }
+    }
+    for &n in ours.iter().filter(|n| !found.contains_key(n)).collect::<Vec<_>>() {
+        let (file, tag) = family(&sources[n], files);
+        let hint = if tag.is_empty() { file.rsplit(['/', '\\']).next() } else { tag.split(' ').next() };
+        // Nomad appends the region to a name.
+        let is_named = |who: Who| names.texts[who].split('.').next() == hint;
+        let labelled = names.labels.iter().filter(|&(_, &name)| is_named(name));
+        let labelled = labelled.map(|(&who, _)| resolve(names, who, sources[n].last));
+        let named: BTreeSet<Who> = members.iter().copied().filter(|&who| is_named(who)).chain(labelled).collect();
+        if let Some(&who) = named.first().filter(|who| named.len() == 1 && !peers[&n].contains(who)) {
+            found.insert(n, who);
         }
     }
     found

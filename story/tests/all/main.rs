@@ -5,6 +5,7 @@ mod collectors;
 mod partial;
 mod reports;
 mod samples;
+mod servers;
 
 use quorumscope_story::{Cause, Logs, Story};
 

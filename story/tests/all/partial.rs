@@ -2,7 +2,7 @@
 
 use quorumscope_story::{Cause, report};
 
-use crate::{Files, edit, fault, hashicorp, keep, read, row, rows};
+use crate::{Files, Row, edit, fault, hashicorp, keep, read, row, rows};
 
 /// The hashicorp sample at INFO. The chosen files begin at a time of day.
 fn hashicorp_from(time: &str, chosen: &[usize]) -> Files {
@@ -40,6 +40,80 @@ fn no_cause_is_sure_when_members_alternate_in_one_file() {
     let mut lines: Vec<&str> = files.iter().flat_map(|(_, text)| text.split_inclusive('\n')).collect();
     lines.sort_by_key(|line| line.split_once("\"ts\":").map(|(_, rest)| &rest[..25]));
     assert!(matches!(rows(&read(&[("all".to_owned(), lines.concat())]))[0].2, Some((_, false))));
+}
+
+/// Ends one file before the first line that holds `text`.
+fn end_before(mut files: Files, member: usize, text: &str) -> Files {
+    let log = &mut files[member].1;
+    log.truncate(log[..log.find(text).unwrap()].rfind('\n').unwrap() + 1);
+    files
+}
+
+#[test]
+fn a_log_that_was_collected_before_the_stop_is_no_sure_kill() {
+    let story = read(&end_before(hashicorp(), 0, "T23:29:43"));
+    let ending = story.leaders[4].ending.as_ref().unwrap();
+    assert_eq!((ending.cause, ending.sure), (Cause::ProcessEnded, false));
+    assert!(ending.next.starts_with("The log of n1 ends at 23:29:4") && ending.next.contains("add the rest"));
+}
+
+#[test]
+fn a_killed_etcd_is_sure_until_the_others_show_that_its_log_lacks_lines() {
+    let mut files = fault("etcd-3.4-killed");
+    let log = &mut files[0].1;
+    log.truncate(log[..log.rfind("starting an etcd server").unwrap()].rfind('\n').unwrap() + 1);
+    assert_eq!(rows(&read(&files))[0].2, Some((Cause::ProcessEnded, false)));
+    let never_back = keep(&files, |line| !line.contains("peer became active"));
+    assert_eq!(rows(&read(&never_back))[0].2, Some((Cause::ProcessEnded, true)));
+}
+
+#[test]
+fn a_transfer_is_not_sure_if_the_leaders_log_ends_before_it() {
+    assert_eq!(rows(&read(&end_before(hashicorp(), 1, "T23:29:33")))[3], row(5, "n2", Some((Cause::Transfer, false))));
+}
+
+#[test]
+fn a_stop_whose_signal_was_filtered_out_is_no_sure_transfer() {
+    let files = keep(&fault("etcd-3.5-restarted"), |line| !line.contains("signal") && !line.contains("closing etcd"));
+    assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, false)));
+}
+
+/// All lines in one file, in the order of the time that follows `key`.
+fn mix(files: &Files, key: &str) -> Files {
+    let mut lines: Vec<&str> = files.iter().flat_map(|(_, text)| text.split_inclusive('\n')).collect();
+    lines.sort_by_key(|line| line.split_once(key).and_then(|(_, rest)| rest.get(..26)));
+    vec![("all".to_owned(), lines.concat())]
+}
+
+#[test]
+fn hashicorps_mixed_text_keeps_its_leaders() {
+    let utc = edit(&hashicorp(), |_, line| line.replace("19T00:", "18T23:").replace("+0100", "Z") + "\n");
+    let story = read(&mix(&utc, ""));
+    let leaders = |rows: Vec<Row>| Vec::from_iter(rows.into_iter().map(|(term, name, _)| (term, name)));
+    assert_eq!(leaders(rows(&story)), leaders(rows(&read(&hashicorp()))));
+    assert!(rows(&story).iter().all(|row| row.2.is_none_or(|(_, sure)| !sure)));
+    assert!(story.problems[0].starts_with("all mixes members"));
+}
+
+#[test]
+fn hashicorps_mixed_json_says_so_and_claims_nothing() {
+    let story = read(&mix(&fault("nomad-json-killed"), "\"@timestamp\":\""));
+    assert!(story.problems[0].starts_with("all mixes members"));
+    assert_eq!(rows(&story), []);
+}
+
+#[test]
+fn a_file_of_slow_syncs_belongs_to_the_member_without_another_log() {
+    let mut files = fault("etcd-3.4-slow-disk");
+    files[0] = ("syncs".to_owned(), keep(&files, |line| line.contains("slow fdatasync")).remove(0).1);
+    assert_eq!(read(&files).lanes.len(), 3);
+}
+
+#[test]
+fn a_file_without_a_writer_belongs_to_the_member_of_its_name() {
+    let mut files = hashicorp();
+    files[0] = ("logs/n1.log".to_owned(), keep(&files, |line| line.contains("caught signal")).remove(0).1);
+    assert_eq!(read(&files).lanes.len(), 3);
 }
 
 #[test]

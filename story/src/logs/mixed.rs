@@ -1,0 +1,95 @@
+//! Finds the files in which the lines of members alternate without a tag, and keeps the lines whose writer is known.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::event::{Event, What};
+use super::gather::Gathered;
+use super::stamp::{MS, SECOND};
+use super::writers::resolve;
+use crate::Story;
+
+/// One thread writes the reason for a new role and the role within this time.
+const AT_ONCE: i64 = 50 * MS;
+/// The lines of other members that may come between these two.
+const MAX_BETWEEN: usize = 16;
+/// A member that replaces another does not write to its file this soon.
+const MIN_REPLACEMENT: i64 = 2 * SECOND;
+
+/// Drops the lines that any member may have written. Returns whether a file mixes members.
+///
+/// `events` are in the order of their lines.
+pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
+    let mixed = &alternating(events, gathered) | &contradicting(events, gathered);
+    sign_reasons(events);
+    events.retain(|event| event.what != What::Leads && (event.signed || !mixed.contains(&event.source)));
+    let files: BTreeSet<usize> = mixed.iter().map(|&source| gathered.sources[source].file).collect();
+    story.problems.extend(files.into_iter().map(|file| {
+        let name = &story.files[file];
+        format!(
+            "{name} mixes members, so its lines that name no writer are left out and no cause is sure; give each \
+             member a file of its own."
+        )
+    }));
+    !mixed.is_empty()
+}
+
+/// The sources in which a writer returns, or follows another at once.
+fn alternating(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
+    let (mut turns, mut mixed) = (BTreeMap::<usize, (&Event, usize)>::new(), BTreeSet::new());
+    let writer = |event: &Event| resolve(&gathered.names, event.me, event.at);
+    for event in events.iter().filter(|event| event.signed) {
+        let (last, count) = turns.entry(event.source).or_insert((event, 1));
+        let last = std::mem::replace(last, event);
+        if writer(last) != writer(event) {
+            *count += 1;
+            let soon = last.me != event.me && event.at - last.at < MIN_REPLACEMENT;
+            if soon || *count > gathered.sources[event.source].writers.len() {
+                mixed.insert(event.source);
+            }
+        }
+    }
+    mixed
+}
+
+/// hashicorp/raft's JSON signs no line. Its source has several writers if their starts name them, or if it campaigns
+/// while it leads.
+fn contradicting(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
+    let signed: BTreeSet<usize> = events.iter().filter(|event| event.signed).map(|event| event.source).collect();
+    let (mut leading, mut writers, mut mixed) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
+    for event in events.iter().filter(|event| !signed.contains(&event.source)) {
+        let several = match event.what {
+            What::Won => !leading.insert(event.source),
+            What::TimedOut | What::Campaign => leading.contains(&event.source),
+            What::Follower | What::Started => {
+                leading.remove(&event.source);
+                let me = (event.what == What::Started).then(|| resolve(&gathered.names, event.me, event.at));
+                let named = me.filter(|_| gathered.sources[event.source].writers.contains(&event.me));
+                named.is_some_and(|me| *writers.entry(event.source).or_insert(me) != me)
+            }
+            _ => false,
+        };
+        if several {
+            mixed.insert(event.source);
+        }
+    }
+    mixed
+}
+
+/// hashicorp/raft writes why it takes a role, and then the role. Only the second line names the writer.
+fn sign_reasons(events: &mut [Event]) {
+    for n in 0..events.len() {
+        let reason = &events[n];
+        let role = match reason.what {
+            _ if reason.signed => continue,
+            What::TimedOut => What::Campaign,
+            What::Won => What::Leads,
+            What::SteppedDown => What::Follower,
+            _ => continue,
+        };
+        let soon = events[n + 1..].iter().take(MAX_BETWEEN).take_while(|event| event.at - reason.at < AT_ONCE);
+        let mut roles = soon.filter(|event| event.source == reason.source && event.what == role && event.signed);
+        if let Some(me) = roles.next().map(|event| event.me) {
+            (events[n].me, events[n].signed) = (me, true);
+        }
+    }
+}
