@@ -59,9 +59,7 @@ fn a_log_that_was_collected_before_the_stop_is_no_sure_kill() {
 
 #[test]
 fn a_killed_etcd_is_sure_until_the_others_show_that_its_log_lacks_lines() {
-    let mut files = fault("etcd-3.4-killed");
-    let log = &mut files[0].1;
-    log.truncate(log[..log.rfind("starting an etcd server").unwrap()].rfind('\n').unwrap() + 1);
+    let files = end_before(fault("etcd-3.4-killed"), 0, "restarting local member");
     assert_eq!(rows(&read(&files))[0].2, Some((Cause::ProcessEnded, false)));
     let never_back = keep(&files, |line| !line.contains("peer became active"));
     assert_eq!(rows(&read(&never_back))[0].2, Some((Cause::ProcessEnded, true)));
@@ -105,7 +103,9 @@ fn hashicorps_mixed_json_says_so_and_claims_nothing() {
 #[test]
 fn a_file_of_slow_syncs_belongs_to_the_member_without_another_log() {
     let mut files = fault("etcd-3.4-slow-disk");
-    files[0] = ("syncs".to_owned(), keep(&files, |line| line.contains("slow fdatasync")).remove(0).1);
+    let syncs = keep(&files, |line| line.contains("slow fdatasync")).remove(0).1;
+    // The others' logs must cover that time.
+    files[0] = ("syncs".to_owned(), syncs.replace("T22:13:1", "T22:13:0"));
     assert_eq!(read(&files).lanes.len(), 3);
 }
 

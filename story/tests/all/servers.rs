@@ -4,7 +4,7 @@
 
 use quorumscope_story::{Cause, Story};
 
-use crate::{fault, keep, read, row, rows};
+use crate::{fault, read, row, rows};
 
 /// Reads files whose lines begin with minutes and seconds.
 fn story(files: &[&[&str]], write: fn(&str, &str) -> String) -> Story {
@@ -68,7 +68,7 @@ fn a_leader_that_no_line_names_has_no_sure_cause() {
 fn an_embedded_etcd_stops_without_a_signal() {
     let mut files = fault("etcd-3.5-restarted");
     files[0].1 = files[0].1.replace("received signal; shutting down", "closing etcd server");
-    assert_eq!(rows(&read(&keep(&files, |line| !line.contains("signal"))))[0].2, Some((Cause::Shutdown, true)));
+    assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, true)));
 }
 
 #[test]
