@@ -12,6 +12,7 @@ use crate::crypto::Hash256;
 use crate::replica::kernel::{Checkpointed, Execution};
 use crate::rules::Rules;
 use crate::storage::DiskImage;
+use crate::types::LogIndex;
 
 impl<R: Rules> Pbft<R> {
     /// Takes up what the store holds of slots, votes and checkpoints.
@@ -28,14 +29,14 @@ impl<R: Rules> Pbft<R> {
             let (last, hash) = (stable.checkpoint.index, stable.checkpoint.snapshot);
             self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash }, None);
         }
-        let mut before = stable.as_ref().map(|stable| stable.checkpoint.index).unwrap_or_default();
         for (sequence, hard) in slots.iter().filter(|(sequence, _)| *sequence > low) {
             if let (Some(last), Some(decided)) = (hard.last, &hard.decided)
                 && sequence <= executed
             {
-                let execution = Execution { sequence: *sequence, last, hash: decided.subject.hash };
-                self.snapshots.executed(&mut self.kernel, execution, Some(before));
-                before = last;
+                // The log may begin with entries of an earlier instance, so only the batch tells which are its own.
+                let hash = decided.subject.hash;
+                let before = hard.value(hash).map(|value| LogIndex(last.0.saturating_sub(value.batch().len() as u64)));
+                self.snapshots.executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, before);
             }
             if let Some(slot) = self.slots.at(*sequence) {
                 slot.hard = hard.clone();
