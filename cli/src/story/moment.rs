@@ -30,7 +30,14 @@ fn within(story: &Story, at: At) -> Option<At> {
 
 /// `2026-12-18 23:28:44.203` in UTC. A time without a date is its first occurrence in the story.
 fn wall(story: &Story, text: &str) -> Option<At> {
+    // A time from a quoted line has its own zone.
+    if text.get(19..).is_some_and(|rest| rest.contains(['+', '-'])) {
+        return time::wall_time(text);
+    }
     let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
+    if clock.matches(':').count() > 2 || !clock.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
+        return None;
+    }
     // The seconds may be left out.
     let of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
     let days = (story.begin.div_euclid(DAY_US)..=story.end.div_euclid(DAY_US)).take(MAX_DAYS);
@@ -61,6 +68,9 @@ mod tests {
         let story = Story { begin: DAY_US / 2, end: 3 * DAY_US, ..Story::default() };
         assert_eq!(read(&story, "06:00"), Ok(DAY_US + DAY_US / 4));
         assert_eq!(read(&story, "1970-01-03T06:00:00Z"), Ok(2 * DAY_US + DAY_US / 4));
-        assert!(read(&story, "06:61").is_err());
+        assert_eq!(read(&story, "1970-01-03T07:00:00.000+0100"), Ok(2 * DAY_US + DAY_US / 4));
+        for wrong in ["06:61", "06:00:00xyz", "06:00:00:99"] {
+            assert!(read(&story, wrong).is_err(), "{wrong}");
+        }
     }
 }

@@ -371,14 +371,19 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         let timeout = || scene.failures_to(Failure::TimedOut).find(|event| event.at > next.from + SECOND);
         campaign.or_else(|| scene.events().find(unheard)).or_else(timeout).filter(|_| next.won)
     });
+    // The signs of a one-way cut come late. A log that ends during the cut may lack them.
+    let ends_early = scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last < end.at + BEFORE)
+        && scene.own_after().skip_while(|event| !std::ptr::eq(*event, end)).all(|event| !rejoins(event))
+        && !heard.is_empty();
     let (cause, doubt) = match apart {
+        Some(_) if ends_early => (Cause::NetworkCut, " Its log ends during the cut, which may have been one-way."),
         Some(_) => (Cause::NetworkCut, " It was still alone after the others had elected a leader."),
         None if own.is_some() || campaigns.len() > 1 => {
             (Cause::NetworkCut, " The others may also have stalled or ended.")
         }
         None => (Cause::Unknown, " A short cut fits, and so does a short stall of the followers."),
     };
-    Some(finding(cause, apart.is_some(), stepped + doubt, [Some(end), apart, own, theirs]))
+    Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
 }
 
 /// One member had raised its term alone. The leader must step down when it learns of that term.

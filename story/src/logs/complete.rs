@@ -25,6 +25,10 @@ pub(super) fn complete(cluster: &mut Cluster) {
         taken.peer =
             soon.filter(|event| event.what == What::StopsSending).map(|event| event.me).find(|&who| who != taken.me);
     }
+    // A log that begins with the campaign may only lack the timeout.
+    added.retain(|taken| {
+        taken.peer.is_some() || cluster.members[taken.me].log.is_some_and(|(begin, _)| begin < taken.at)
+    });
     // A stable sort keeps each before the line that it stands for.
     cluster.events.splice(0..0, added);
     cluster.events.retain(|event| event.what != What::Names);
@@ -73,14 +77,18 @@ fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Ve
 
 /// Gives the line of a lost leader that leader's term: the writer's own before the step that lost it.
 fn lost_terms(events: &mut [Event], own: &[usize]) {
-    let mut was = None;
+    let (mut was, mut stepped_down) = (None, false);
     for &n in own {
         let event = &mut events[n];
         match event.what {
             What::TimedOut | What::HigherTerm | What::TakesOver => was = event.was,
-            What::LostLeader => event.was = was.take().or(event.term.filter(|_| event.leader == Some(event.me))),
+            What::LostLeader => {
+                // Only a leader that steps down by itself keeps its term.
+                let kept = std::mem::take(&mut stepped_down) && event.leader == Some(event.me);
+                event.was = was.take().or(event.term.filter(|_| kept));
+            }
             What::Follows => event.was = was.take(),
-            What::Started | What::SteppedDown => was = None,
+            What::Started | What::SteppedDown => (was, stepped_down) = (None, event.what == What::SteppedDown),
             _ => {}
         }
     }

@@ -9,7 +9,7 @@ use super::leaders::{self, Led};
 use super::scene::Scene;
 use super::stamp::SECOND;
 use super::{cause, roles};
-use crate::time::{self, count, duration};
+use crate::time::{self, count, duration, of_day};
 use crate::{
     Arrow, At, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Story,
     Value,
@@ -312,6 +312,12 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         ),
         leaders.is_empty().then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
     ];
+    let election = leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(At::MIN, |led| led.from - 2 * SECOND);
+    sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
+        let (_, last) = member.log.filter(|&(_, last)| last < election)?;
+        let (name, last) = (cluster.name(who), of_day(last));
+        Some(format!("The log of {name} ends at {last}, before the last election. If {name} ran on, add the rest."))
+    }));
     let unseen: Vec<&Led> = leaders.iter().filter(|led| !led.won).collect();
     sentences.push(unseen.first().map(|first| {
         let (name, more) = (cluster.name(first.leader), unseen.len() - 1);

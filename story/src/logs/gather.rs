@@ -184,6 +184,15 @@ impl Gathered {
         let (source, names, mut event) = (&mut self.sources[index], &mut self.names, said.event);
         if let Some(me) = names.learn(&said.me, event.at, source) {
             event.signed = true;
+            // hashicorp/raft writes its address in one line and its id in the next. No line may pair them.
+            if let [address] = source.writers[..]
+                && names.texts[address].contains(':')
+                && !names.texts[me].contains(':')
+                && names.addresses.len() < MAX_NAMES
+                && names.addresses.range((address, 0)..=(address, Who::MAX)).next().is_none()
+            {
+                names.addresses.insert((address, me), event.at);
+            }
             if source.writer.replace(me) != Some(me) {
                 source.open.clear();
                 if !source.writers.contains(&me) && source.writers.len() < MAX_MEMBERS {

@@ -121,3 +121,39 @@ fn logs_of_warnings_only_ask_for_the_level_info() {
     let text = report::text(&read(&keep(&hashicorp(), |line| line.contains("[WARN]"))));
     assert!(text.contains("No line tells of a new role"), "{text}");
 }
+
+/// The whole logs tell the truth. Each file is then cut at each line, from either end.
+#[test]
+fn no_cut_of_one_log_gives_another_sure_cause_or_another_leader() {
+    for run in ["consul-paused", "etcd-3.5-cut-from-leader", "etcd-3.4-cut-both-ways"] {
+        let files = fault(run);
+        let truth = rows(&read(&files));
+        for (member, (_, text)) in files.iter().enumerate() {
+            let lines: Vec<&str> = text.split_inclusive('\n').collect();
+            for (cut, head) in (1..lines.len()).flat_map(|cut| [(cut, true), (cut, false)]) {
+                let mut files = files.clone();
+                files[member].1 = if head { lines[..cut].concat() } else { lines[cut..].concat() };
+                for (term, _, cause) in rows(&read(&files)).into_iter().filter(|row| row.0.is_some()) {
+                    let whole = truth.iter().find(|row| row.0 == term);
+                    let fits =
+                        |row: &Row| cause.is_none_or(|(cause, sure)| !sure || row.2.is_some_and(|is| is.0 == cause));
+                    assert!(whole.is_some_and(fits), "{run}, file {member}, line {cut}, {head}: {term:?} {cause:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_leader_that_no_line_gives_both_id_and_address_is_one_member() {
+    let early = keep(&hashicorp(), |line| ("28:43".."28:49").contains(&&line[14..19]));
+    assert_eq!(read(&early).lanes.len(), 3);
+}
+
+#[test]
+fn a_log_that_ends_before_a_later_election_is_named() {
+    let mut files = hashicorp();
+    files[1].1 = files[1].1.split_inclusive('\n').take(77).collect();
+    assert!(report::text(&read(&files)).contains("The log of n2 ends at"));
+    assert!(!report::text(&read(&hashicorp())).contains("The log of n2 ends at"));
+}
