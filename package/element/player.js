@@ -4,7 +4,7 @@
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
 import { isTrap } from "./run.js";
-import { nextTask } from "./slices.js";
+import { cancelFrame, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
 import { WORDS } from "./words.js";
 
@@ -35,7 +35,6 @@ export class Player {
   /** Whether a frame has trapped before. A second trap is a real error. */
   #restored = false;
   #visible = false;
-  #request;
   #lastFrame;
   #queue = Promise.resolve();
   #pending = 0;
@@ -48,7 +47,7 @@ export class Player {
     this.#signal = signal;
     this.#fail = fail;
     signal.addEventListener("abort", () => {
-      cancelAnimationFrame(this.#request);
+      cancelFrame(this.#tick);
       this.#view?.remove();
     });
   }
@@ -91,17 +90,18 @@ export class Player {
 
   /** Asks for a frame. */
   refresh() {
-    cancelAnimationFrame(this.#request);
-    if (!this.#visible || this.#pending || this.#signal.aborted) return;
-    this.#request = requestAnimationFrame((now) => {
-      try {
-        this.#onFrame(now);
-      } catch (error) {
-        if (isTrap(error) && !this.#restored) this.call("restore").catch(this.#fail);
-        else this.#fail(error);
-      }
-    });
+    if (!this.#visible || this.#pending || this.#signal.aborted) cancelFrame(this.#tick);
+    else requestFrame(this.#tick);
   }
+
+  #tick = (now) => {
+    try {
+      this.#onFrame(now);
+    } catch (error) {
+      if (isTrap(error) && !this.#restored) this.call("restore").catch(this.#fail);
+      else this.#fail(error);
+    }
+  };
 
   /** Runs a method after all earlier calls. The clock waits meanwhile, because a method may take several tasks. */
   call(method, ...values) {
