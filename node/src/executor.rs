@@ -60,6 +60,9 @@ pub(crate) struct Executor<P: Recordable> {
     snapshot: Option<Arc<Snapshot>>,
     machine: Sessions<KeyValue>,
     applied: LogIndex,
+    /// The last entry of the log at the start. No client of this process waits for the entries up to it. A Byzantine
+    /// replica needs all results, so it has the empty log's base here.
+    replayed: Base,
     /// The members as of `applied`.
     members: Membership,
     /// The machine's next expiry and its number of convictions, as the protocol last heard them.
@@ -103,13 +106,14 @@ impl<P: Recordable> Executor<P> {
         keys: Option<Keys>,
         watched: bool,
     ) -> Self {
-        let now = clock.now();
+        let (now, last) = (clock.now(), image.log.last().filter(|_| keys.is_none()));
         let mut executor = Self {
             node,
             incarnation: image.incarnation,
             clock,
             protocol: P::recover(config, node, image, seed, now),
             effects: Effects::new(),
+            replayed: last.map_or_else(Base::default, |entry| Base { index: entry.index, term: entry.term }),
             keys,
             hard: image.hard.clone(),
             log: Log::after(image.base, &image.log),

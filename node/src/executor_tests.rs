@@ -253,3 +253,17 @@ fn a_leader_hands_over_to_a_voter_although_an_observer_is_as_far() {
     assert_eq!(far, [(N2, LogIndex(2), false), (observer, LogIndex(2), false)]);
     assert_eq!(node.heir(), Some(N2));
 }
+
+#[test]
+fn a_restarted_node_applies_its_log_and_answers_only_new_requests() {
+    let mut image = formatted(&[N1]);
+    for number in 1..=2 {
+        let mut node = start(&[N1], &image);
+        node.on_timeout_asked();
+        assert_eq!(sync(&mut node, &mut image).1, []);
+        node.on_request(request_id(number), Proposal { number: RequestNumber(number), ..open_session() });
+        let answers = sync(&mut node, &mut image).1;
+        assert!(matches!(answers[..], [Answer { outcome: Outcome::Applied { .. }, .. }]), "{answers:?}");
+        assert_eq!(node.applied(), LogIndex(2 * number));
+    }
+}

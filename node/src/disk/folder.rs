@@ -32,7 +32,7 @@ pub(super) trait Folder: Send + Sync {
 
 /// One file. Its content and its length are durable after [`File::sync`].
 pub(super) trait File: Send {
-    /// Fills the whole buffer.
+    /// Fills the whole buffer. A buffer from [`aligned`] is filled faster.
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Takes space for `length` bytes without writing them.
@@ -100,6 +100,15 @@ impl Drop for Locked {
     }
 }
 
+/// Returns `length` bytes of `buffer` that start on a block, as direct I/O needs. It replaces a buffer that is too short.
+pub(super) fn aligned(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    if buffer.len() < length + BLOCK {
+        *buffer = vec![0; length + BLOCK];
+    }
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+    &mut buffer[start..start + length]
+}
+
 /// A direct write copies at most this much at once.
 const DIRECT_BYTES: usize = 1 << 20;
 
@@ -112,7 +121,8 @@ struct RealFile {
 
 #[cfg(target_os = "linux")]
 fn open_direct(path: &Path) -> Option<fs::File> {
-    fs::File::options().write(true).custom_flags(rustix::fs::OFlags::DIRECT.bits().cast_signed()).open(path).ok()
+    let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+    fs::File::options().read(true).write(true).custom_flags(direct).open(path).ok()
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -121,23 +131,24 @@ fn open_direct(_: &Path) -> Option<fs::File> {
 }
 
 impl RealFile {
-    /// Direct writes need memory that starts on a block.
     fn write_direct(&self, direct: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut buffer = self.buffer.borrow_mut();
         bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)).try_for_each(|(piece, offset)| {
-            buffer.clear();
-            buffer.reserve(piece.len() + BLOCK);
-            let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
-            buffer.resize(start, 0);
-            buffer.extend_from_slice(piece);
-            direct.write_all_at(&buffer[start..], offset)
+            let copy = aligned(&mut buffer, piece.len());
+            copy.copy_from_slice(piece);
+            direct.write_all_at(copy, offset)
         })
     }
 }
 
 impl File for RealFile {
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(buffer, offset)
+        match self.direct.as_ref().map(|direct| direct.read_exact_at(buffer, offset)) {
+            // The buffer or the offset is not aligned for this file system.
+            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.read_exact_at(buffer, offset),
+            Some(read) => read,
+            None => self.file.read_exact_at(buffer, offset),
+        }
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

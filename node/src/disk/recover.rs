@@ -16,7 +16,7 @@ use quorumscope_core::storage::{DiskImage, Format};
 use quorumscope_core::types::LogIndex;
 
 use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
-use super::folder::{BLOCK, Folder};
+use super::folder::{BLOCK, Folder, aligned};
 use super::frame::{Frame, Position, Seed, SnapshotFile};
 use super::log::End;
 use super::repair::{Damage, as_raft};
@@ -97,10 +97,7 @@ impl<H: Durable> Replay<H> {
     ) -> Result<LogIndex, StoreError> {
         let (name, seed) = (name(LOG, number), Seed::new(secret, number));
         let file = folder.open(&name, false).doing("opening", &name)?;
-        if buffer.len() < length as usize {
-            *buffer = vec![0; length as usize];
-        }
-        let bytes = &mut buffer[..length as usize];
+        let bytes = aligned(buffer, length as usize);
         let mut unreadable = None;
         if file.read(0, bytes).is_err() {
             for (block, offset) in bytes.chunks_mut(BLOCK).zip((0..).step_by(BLOCK)) {

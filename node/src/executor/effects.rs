@@ -167,7 +167,9 @@ impl<P: Recordable> Executor<P> {
         let began = self.clock.now().mono;
         while self.applied < through {
             let Some(entry) = self.log.get(self.applied.next()) else { break };
-            results.extend(self.machine.apply_entry(entry));
+            // A start applies the whole log at once, and its results could be as large as the log.
+            let is_new = entry.index > self.replayed.index || entry.term > self.replayed.term;
+            results.extend(self.machine.apply_entry(entry).filter(|_| is_new));
             if entry.kind == EntryKind::Configuration
                 && let Some(members) = Membership::decode(&entry.payload)
             {
