@@ -1,7 +1,10 @@
 //! `quorumscope federation`: simulates agents that survive their machines.
 
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::Read as _;
 use std::num::NonZeroUsize;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,9 +14,10 @@ use std::time::{Duration, Instant};
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::scenario::{self, Player, Scenario};
 use quorumscope_federation::sim::measure::detector::{self, Method};
 use quorumscope_federation::sim::measure::{scheduler, topology};
-use quorumscope_federation::sim::{self, Coverage, Options, Script, draw, named};
+use quorumscope_federation::sim::{self, Coverage, Options, Report, Script, draw, named};
 use quorumscope_federation::topology::Topology;
 
 use crate::failure::Failure;
@@ -45,7 +49,7 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// host-lost, zone-lost, live-move, target-lost, or a rule's name for its witness [default: heavy faults]
+    /// A scenario FILE.toml, host-lost, zone-lost, live-move, target-lost, or a rule for its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
@@ -119,6 +123,9 @@ fn drawn(seed: u64, case: Option<usize>) -> Script {
 }
 
 fn tell(run: &Run) -> Result<ExitCode, Failure> {
+    if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
+        return tell_file(Path::new(file), run);
+    }
     let mut script = match &run.script {
         None => drawn(run.seed.unwrap_or(1), run.kills),
         Some(name) => named::script(name).ok_or_else(|| {
@@ -134,6 +141,38 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     }
     let report =
         sim::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
+    print(&time_line(&report))?;
+    Ok(exit_code(report.violation.is_some(), false))
+}
+
+fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
+    if run.shrink {
+        return Err(Failure::input("--shrink does not take a file, because its expectations need all steps"));
+    }
+    let mut text = String::new();
+    let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
+    read.map_err(|error| Failure::reading(path, &error))?;
+    let mut scenario = Scenario::read(&text).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
+    scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
+    scenario.without.extend(&run.without);
+    let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
+    player.run_until(player.scenario().end);
+    let (mut text, mut failed) = (String::new(), false);
+    for (expectation, outcome) in player.expectations() {
+        failed |= outcome.is_none();
+        let _ = writeln!(text, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
+    }
+    for (number, question) in player.scenario().questions.iter().enumerate() {
+        let answer = player.answer(number).and_then(|(choice, _)| question.choices.get(choice));
+        let _ =
+            writeln!(text, "{:<9}  {} {}", "question", question.ask, answer.map_or("No choice came true", |it| &it.0));
+    }
+    let report = player.report();
+    print(&(time_line(&report) + &text))?;
+    Ok(exit_code(failed || report.violation.is_some(), false))
+}
+
+fn time_line(report: &Report) -> String {
     let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
     let mut text = String::new();
     for (time, line) in &report.lines {
@@ -144,8 +183,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
         Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
         None => writeln!(text, "{}  all invariants hold: {answers} answers, {records} records", seconds(report.ended)),
     };
-    print(&text)?;
-    Ok(exit_code(report.violation.is_some(), false))
+    text
 }
 
 fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {

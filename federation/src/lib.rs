@@ -10,6 +10,7 @@
 //! 3. The state machines: [`cluster`] and [`data`].
 //! 4. [`node`]: a host, a failure detector, and the leader's work.
 //! 5. [`sim`]: the simulation, its checker, and measurements.
+//! 6. [`scenario`]: simulated runs as files.
 
 // Tests may; other code says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
@@ -21,6 +22,7 @@ pub mod detector;
 pub mod join;
 pub mod node;
 pub mod rules;
+pub mod scenario;
 pub mod scheduler;
 pub mod sim;
 pub mod topology;

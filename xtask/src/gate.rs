@@ -29,7 +29,7 @@ const STEPS: [Step; 14] = [
     Step { name: "wasm-node", shows: "the wasm tests pass in Node", check: wasm_in_node },
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
-    Step { name: "element", shows: "figures and stories work in Chromium", check: element::test },
+    Step { name: "element", shows: "figures, stories and the map work in Chromium", check: element::test },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 
@@ -83,7 +83,14 @@ fn clippy() -> Result<()> {
 }
 
 fn clippy_wasm() -> Result<()> {
-    let crates = ["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-wasm", "quorumscope-web"];
+    let crates = [
+        "quorumscope-core",
+        "quorumscope-lab",
+        "quorumscope-figure",
+        "quorumscope-wasm",
+        "quorumscope-web",
+        "quorumscope-map",
+    ];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
     command.args(crates.iter().flat_map(|name| ["-p", name])).args(["--", "-D", "warnings"]);
     place::run(&mut command)

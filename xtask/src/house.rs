@@ -11,12 +11,13 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 12] = [
+const ARROWS: [(&str, &[&str]); 13] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-story", &[]),
     ("quorumscope-import", &["quorumscope-core", "quorumscope-lab", "quorumscope-story"]),
     ("quorumscope-federation", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-map", &["quorumscope-core", "quorumscope-federation"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
     (

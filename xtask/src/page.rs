@@ -1,8 +1,8 @@
 //! Builds the page into `dist/` and serves it.
 //!
 //! One wasm module serves the page and its worker; `size.rs` splits it in two. Another module reads and writes trace
-//! files, and a third is `story.html`. The build assembles the page in a staging folder, so an interrupted build leaves
-//! the old page.
+//! files, a third is `story.html`, and a fourth `map.html`. The build assembles the page in a staging folder, so an
+//! interrupted build leaves the old page.
 
 use crate::{element, place, site, size, tools};
 use anyhow::{Context as _, Result, bail};
@@ -22,6 +22,9 @@ pub const TRACES: &str = "quorumscope_traces";
 /// The module of `story.html`.
 pub const STORY: &str = "quorumscope_story";
 
+/// The module of `map.html`.
+const MAP: &str = "map_engine";
+
 /// The samples that `story.html` offers as its example.
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
@@ -34,7 +37,7 @@ pub enum Build {
     Release,
 }
 
-/// Compiles the page and the figure's engine in one call, so that they share all libraries. Returns their folder.
+/// Compiles the page and the engines in one call, so that they share all libraries. Returns their folder.
 pub fn compile(build: Build) -> Result<PathBuf> {
     let (profile, folder) = match build {
         Build::Dev => ("dev", "debug"),
@@ -42,7 +45,7 @@ pub fn compile(build: Build) -> Result<PathBuf> {
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    place::run(command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure"]))?;
+    place::run(command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure", "-p", "quorumscope-map"]))?;
     Ok(place::target().join(wasm).join(folder))
 }
 
@@ -60,6 +63,7 @@ pub fn build(build: Build) -> Result<()> {
     fs::copy(&index, staging.join("index.html")).with_context(|| format!("cannot read {}", index.display()))?;
     bind(&modules.join(TRACES).with_extension("wasm"), TRACES, build, &staging)?;
     bind(&modules.join(STORY).with_extension("wasm"), STORY, build, &staging)?;
+    bind(&modules.join(MAP).with_extension("wasm"), MAP, build, &staging)?;
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
         fs::copy(place::root().join("tests/samples").join(name), staging.join("example").join(name))?;

@@ -12,11 +12,12 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// Each download and its limit in bytes of brotli.
-const BUDGETS: [(&str, u64, Files); 7] = [
+const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page's first view", 400_000, opens_the_page),
     ("the rest of the page", 580_000, |name| name == "quorumscope_web.rest.wasm"),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
+    ("the map", 350_000, |name| name.starts_with("map")),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 250_000, runs_a_figure),
     ("the rest of a figure", 470_000, |name| name == "quorum-scope.rest.wasm"),
@@ -24,7 +25,7 @@ const BUDGETS: [(&str, u64, Files); 7] = [
 
 /// A new file counts here unless it belongs to something else.
 fn opens_the_page(name: &str) -> bool {
-    let others = ["quorumscope_web.rest.", crate::page::TRACES, "quorum-scope.", "embed.", "snippet"];
+    let others = ["quorumscope_web.rest.", crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
     !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name)
 }
 

@@ -8,6 +8,7 @@
 
 #[cfg(test)]
 mod tests;
+#[cfg(not(target_family = "wasm"))]
 mod wasm;
 
 use core::fmt::Debug;
@@ -18,6 +19,7 @@ use bytes::Bytes;
 use quorumscope_core::types::Digest;
 use serde::{Deserialize, Serialize};
 
+#[cfg(not(target_family = "wasm"))]
 pub use wasm::{FUEL, MAX_MEMORY_BYTES, ProgramError, Wasm};
 
 use crate::types::digest;

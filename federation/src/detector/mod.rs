@@ -139,6 +139,11 @@ impl Detector {
         self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.heard))
     }
 
+    /// Each watched node, with the present level of suspicion against it.
+    pub fn levels(&self, now: Mono) -> impl Iterator<Item = (NodeId, Phi)> {
+        self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.heard)))
+    }
+
     /// The verdicts that stood at the last tick and still stand.
     pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
         let by = self.id;

@@ -115,6 +115,12 @@ impl Node {
         self.copies.iter().filter(|(_, copy)| copy.has_memory()).map(|(agent, _)| *agent)
     }
 
+    /// The end of its latest lease.
+    #[must_use]
+    pub fn lease_end(&self) -> Mono {
+        self.lease_end
+    }
+
     /// Its failure detector.
     #[must_use]
     pub fn detector(&self) -> &Detector {

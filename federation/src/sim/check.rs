@@ -127,6 +127,11 @@ impl Checker {
         self.models.values().map(|model| model.last().0).sum()
     }
 
+    /// An agent's last accepted record, and the state after it.
+    pub fn latest(&self, agent: AgentId) -> Option<(Seq, State)> {
+        self.models.get(&agent)?.records.last().map(|(record, state)| (record.seq, state.clone()))
+    }
+
     /// A digest of both groups' states after each of their entries.
     pub fn digest(&self) -> Digest {
         digest(&self.digests)

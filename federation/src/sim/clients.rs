@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
+use serde::{Deserialize, Serialize};
 
 use super::machine::Packet;
 use super::world::{Due, OUTSIDE, World};
@@ -14,6 +15,20 @@ use crate::types::{AgentId, Resources};
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
 const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
+/// A request that is open for longer counts as waiting. It covers one timeout and the retry.
+const PATIENCE: Span = Span::from_millis(600);
+
+/// What a client gets from its agent at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Service {
+    /// Its requests are answered.
+    Answered,
+    /// A host without a lease answers its read, and marks the answer as stale.
+    Stale,
+    /// Its request has been open for more than 600 ms.
+    Waiting,
+}
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -21,7 +36,9 @@ pub(super) struct Client {
     pub agent: AgentId,
     /// When its last answered request began.
     pub served: Option<Time>,
-    reads_ppm: u32,
+    pub reads_ppm: u32,
+    /// Whether the last reply was a stale answer.
+    stale: bool,
     number: RequestNumber,
     open: Option<(Request, Time)>,
     host: NodeId,
@@ -30,23 +47,34 @@ pub(super) struct Client {
     timer: Time,
 }
 
-impl World<'_> {
-    pub fn add_clients(&mut self) {
-        for (place, &(agent, reads_ppm)) in self.script.clients.iter().enumerate() {
-            let (id, number, host) = (ClientId(place as u64 + 1), RequestNumber(0), self.host_after(OUTSIDE));
-            self.clients.push(Client {
-                id,
-                agent,
-                served: None,
-                reads_ppm,
-                number,
-                open: None,
-                host,
-                hint: None,
-                timer: self.now,
-            });
-            self.set_timer(place, Span::from_millis(1_600));
+impl Client {
+    pub fn service(&self, now: Time) -> Service {
+        match &self.open {
+            Some(_) if self.stale => Service::Stale,
+            Some((_, began)) if now - *began > PATIENCE => Service::Waiting,
+            Some(_) | None => Service::Answered,
         }
+    }
+}
+
+impl World {
+    /// Adds a client that sends its first request after this time.
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
+        let place = self.clients.len();
+        let (id, number, host) = (ClientId(place as u64 + 1), RequestNumber(0), self.host_after(OUTSIDE));
+        self.clients.push(Client {
+            id,
+            agent,
+            served: None,
+            reads_ppm,
+            stale: false,
+            number,
+            open: None,
+            host,
+            hint: None,
+            timer: self.now,
+        });
+        self.set_timer(place, wait);
     }
 
     pub fn on_client_timer(&mut self, place: usize) {
@@ -57,7 +85,8 @@ impl World<'_> {
         let client = &mut self.clients[place];
         let hint = client.hint.take();
         if client.open.is_some() {
-            client.host = hint.unwrap_or(next);
+            let listed = || self.observer.borrow().checker.cluster.agents.get(&client.agent)?.holder();
+            client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
         }
         let (request, _) = client.open.get_or_insert_with(|| {
             client.number.0 += 1;
@@ -80,6 +109,7 @@ impl World<'_> {
         else {
             return;
         };
+        client.stale = matches!(reply, Reply::Answered { stale: true, .. });
         let wait = match reply {
             Reply::Answered { seq, stale: false, .. } => {
                 client.served = client.open.take().map(|(_, began)| began);

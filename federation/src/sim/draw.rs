@@ -99,6 +99,7 @@ pub fn heavy(seed: u64) -> Script {
         founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
         data_voters: (first_data_voter..first_data_voter + 3).map(NodeId).collect(),
+        edges: Vec::new(),
         topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
         latency: (Span(200), dice.millis(1, 40)),
         loss_ppm: dice.pick([0, 5_000, 30_000]),
@@ -106,6 +107,7 @@ pub fn heavy(seed: u64) -> Script {
         agents: specs,
         // The first agent has a writer and a reader, which may stay with different hosts.
         clients: vec![(AgentId(1), 0), (AgentId(1), 1_000_000), (AgentId(agents.into()), 500_000)],
+        directory: false,
         steps,
         promise: None,
     }

@@ -4,10 +4,11 @@ use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span};
 
 use super::machine::{Machine, Packet};
+use super::named;
 use super::script::{Action, FOREVER, Script, When};
 use super::tell::Line;
 use super::world::{Due, OUTSIDE, World};
-use crate::cluster::Command;
+use crate::cluster::{Command, Spec};
 use crate::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
 use crate::node::{Ask, Config, Group, Step};
 use crate::topology::DRIFT_PPM;
@@ -19,7 +20,8 @@ fn signer(node: NodeId) -> Ed25519Signer {
 }
 
 fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
-    let kind = if script.cluster_voters.contains(&node) { Kind::Voter } else { Kind::Observer };
+    let other = if script.edges.contains(&node) { Kind::Edge } else { Kind::Observer };
+    let kind = if script.cluster_voters.contains(&node) { Kind::Voter } else { other };
     Applicant {
         node,
         key: signer(node).public_key(),
@@ -33,7 +35,7 @@ pub(super) fn genesis(script: &Script) -> Genesis {
     Genesis { nonce: script.seed, founders: founders.collect(), topology: script.topology }
 }
 
-impl World<'_> {
+impl World {
     pub fn add_machine(&mut self, application: Option<Box<Application>>) {
         let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
         let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
@@ -70,11 +72,16 @@ impl World<'_> {
     pub fn on_step(&mut self, place: usize) {
         let Some((_, action)) = self.steps.get_mut(place).and_then(Option::take) else { return };
         self.note(Line::Did(action));
+        self.settled = false;
         let now = self.now;
         let lasts = match action {
             Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
             Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
             Action::Disturb(_)
+            | Action::Restart(_)
+            | Action::Cut(_)
+            | Action::Heal
+            | Action::Start { .. }
             | Action::Jump(..)
             | Action::Migrate(..)
             | Action::Abort(_)
@@ -88,6 +95,20 @@ impl World<'_> {
                 (machine.node, machine.gone) = (None, machine.gone || lasts == FOREVER);
                 if !machine.gone {
                     self.at(now + lasts, Due::Start(node));
+                }
+            }
+            Action::Restart(node) => {
+                self.machine(node).into_iter().for_each(|machine| machine.gone &= machine.node.is_some());
+                self.at(now, Due::Start(node));
+            }
+            Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
+            Action::Heal => self.cuts.clear(),
+            Action::Start { replicas, zone } => {
+                let number = self.script.agents.len() as u32 + 1;
+                self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
+                self.spawn();
+                for reads_ppm in [0, 1_000_000] {
+                    self.add_client((AgentId(number.into()), reads_ppm), Span(0));
                 }
             }
             Action::Pause { node, lasts, timers_first } => {
@@ -119,13 +140,15 @@ impl World<'_> {
         self.operate(&command(epoch.unwrap_or_default()));
     }
 
+    /// The node that leads a group in the highest term.
+    pub fn leader(&self, group: Group) -> Option<NodeId> {
+        let leaders = (1..).map(NodeId).zip(&self.machines).filter_map(|(id, it)| Some((it.leads(group)?, id)));
+        leaders.max().map(|(_, leader)| leader)
+    }
+
     /// The operator knows the latest leader, and asks once.
     fn operate(&mut self, command: &Command) {
-        let leaders = (1..)
-            .map(NodeId)
-            .zip(&self.machines)
-            .filter_map(|(id, machine)| Some((machine.leads(Group::Cluster)?, id)));
-        if let Some((_, leader)) = leaders.max() {
+        if let Some(leader) = self.leader(Group::Cluster) {
             let ask = Ask {
                 group: Group::Cluster,
                 start: Incarnation(1),
@@ -144,7 +167,7 @@ impl World<'_> {
         let grant = Grant { cluster: self.genesis.id(), issuer, expires, permissions: Permissions::ALL };
         let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
         let token = Token::issue(grant, &signer(issuer), secret);
-        let application = token.redeem(if stolen { [0; 32] } else { secret }, applicant(self.script, node, *like));
+        let application = token.redeem(if stolen { [0; 32] } else { secret }, applicant(&self.script, node, *like));
         self.add_machine(Some(Box::new(application)));
         self.machine(node).into_iter().for_each(|machine| machine.gone = stolen);
         self.observer.borrow_mut().checker.invited.extend((!stolen).then_some(node));

@@ -4,11 +4,13 @@
 //! and jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
 //!
 //! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
+//! [`run`] runs a script to its end, and [`Live`] runs it in slices.
 
 mod check;
 mod clients;
 pub mod draw;
 mod faults;
+mod live;
 mod machine;
 pub mod measure;
 pub mod named;
@@ -24,6 +26,8 @@ use bytes::Bytes;
 use quorumscope_core::types::{Digest, Time};
 
 pub use check::Invariant;
+pub use clients::Service;
+pub use live::{Live, NodeState};
 pub use script::Script;
 pub use tell::Line;
 

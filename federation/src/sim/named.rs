@@ -110,31 +110,34 @@ fn late_quiesce() -> Script {
 }
 
 /// The common beginning, without steps.
-pub(super) fn calm() -> Script {
+pub(crate) fn calm() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
     Script {
         seed: 1,
         founders: (0..6).map(|place| (Zone(place % 3 + 1), room(if place < 3 { 0 } else { 2 }))).collect(),
         cluster_voters: voters.clone(),
         data_voters: voters,
+        edges: Vec::new(),
         topology: None,
         latency: (millis(1), millis(5)),
         loss_ppm: 0,
         drift: false,
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        directory: false,
         steps: Vec::new(),
         promise: None,
     }
 }
 
 /// The room for so many agents.
-pub(super) fn room(agents: u32) -> Resources {
+#[must_use]
+pub fn room(agents: u32) -> Resources {
     Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
 }
 
 /// A counter whose data is on n4.
-pub(super) fn agent(number: u32) -> Spec {
+pub(crate) fn agent(number: u32) -> Spec {
     Spec {
         name: format!("counter-{number}"),
         program: PROGRAM.into(),

@@ -1,6 +1,6 @@
 //! What happens in one simulated run?
 //!
-//! A [`Script`] is plain data. Each fault names its own end, so any subset of the steps is a script too.
+//! A [`Script`] is plain data. No step needs another one, so any subset of the steps is a script too.
 
 use quorumscope_core::types::{NodeId, Span, Time};
 
@@ -23,6 +23,8 @@ pub struct Script {
     pub cluster_voters: Vec<NodeId>,
     /// The voters of the data group, sorted.
     pub data_voters: Vec<NodeId>,
+    /// The founders that are edge nodes.
+    pub edges: Vec<NodeId>,
     /// The topology. `None` chooses by size.
     pub topology: Option<Topology>,
     /// Each message takes between these times.
@@ -35,6 +37,8 @@ pub struct Script {
     pub agents: Vec<Spec>,
     /// Each client's agent, and how many of a million requests are reads.
     pub clients: Vec<(AgentId, u32)>,
+    /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
+    pub directory: bool,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
     /// What this run promises about the failure detector.
@@ -74,6 +78,28 @@ impl Nodes {
     #[must_use]
     pub fn contains(self, node: NodeId) -> bool {
         self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
+    }
+}
+
+/// A set of the zones z0 to z31.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Zones(pub u32);
+
+impl Zones {
+    /// The set of these zones.
+    pub fn of(zones: impl IntoIterator<Item = Zone>) -> Self {
+        Self(zones.into_iter().filter_map(|zone| 1_u32.checked_shl(zone.0)).fold(0, |set, bit| set | bit))
+    }
+
+    /// Whether the zone is in the set.
+    #[must_use]
+    pub fn contains(self, zone: Zone) -> bool {
+        self.0.checked_shr(zone.0).is_some_and(|rest| rest & 1 == 1)
+    }
+
+    /// Its zones, in rising order.
+    pub fn iter(self) -> impl Iterator<Item = Zone> {
+        (0..u32::BITS).map(Zone).filter(move |zone| self.contains(*zone))
     }
 }
 
@@ -124,6 +150,19 @@ pub struct Disturbance {
 pub enum Action {
     /// A node loses its memory, and starts again after this time.
     Crash(NodeId, Span),
+    /// A crashed node starts again now.
+    Restart(NodeId),
+    /// No message passes between these zones and the others, until [`Action::Heal`]. Clients reach all zones.
+    Cut(Zones),
+    /// Every [`Action::Cut`] ends.
+    Heal,
+    /// The operator starts one more counter. It gets a client that writes and one that reads.
+    Start {
+        /// The number of its copies.
+        replicas: u8,
+        /// The zone that it prefers.
+        zone: Option<Zone>,
+    },
     /// A node does not run for a time. Its messages wait.
     Pause {
         /// The node.

@@ -42,6 +42,13 @@ impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
+            Self::Restart(node) => write!(f, "{node} starts again"),
+            Self::Cut(zones) => {
+                let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
+                write!(f, "the network cuts {} off from the other zones", names.join(" and "))
+            }
+            Self::Heal => f.write_str("the network heals"),
+            Self::Start { .. } => f.write_str("the operator starts an agent"),
             Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),
             Self::Disturb(fault) => fault.fmt(f),
             Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),

@@ -15,7 +15,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
+use super::script::{Action, Disturbance, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
@@ -23,7 +23,7 @@ use crate::data::DataGroup;
 use crate::detector::Probe;
 use crate::join::Genesis;
 use crate::node::{Effect, Event, Group, Message};
-use crate::types::{decode, encode};
+use crate::types::{Resources, Zone, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
@@ -31,6 +31,8 @@ pub(super) const OUTSIDE: NodeId = NodeId(0);
 const PATIENCE: Span = Span::from_secs(90);
 /// How often the world looks whether the run is over.
 const REVIEW: Span = Span::from_millis(250);
+/// Steps come before the other events of their time. So a step that is added during a run acts like one of the script.
+const AFTER_STEPS: u64 = 1 << 32;
 
 #[derive(Debug)]
 pub(super) enum Due {
@@ -44,9 +46,9 @@ pub(super) enum Due {
 }
 
 #[derive(Debug)]
-pub(super) struct World<'a> {
-    pub script: &'a Script,
-    pub options: &'a Options,
+pub(super) struct World {
+    pub script: Script,
+    pub options: Options,
     pub genesis: Genesis,
     pub now: Time,
     pub rng: Rng,
@@ -57,6 +59,8 @@ pub(super) struct World<'a> {
     pub steps: Vec<Option<(When, Action)>>,
     /// Each disturbance with its end.
     pub disturbances: Vec<(Disturbance, Time)>,
+    /// The zones that are cut off.
+    pub cuts: Vec<Zones>,
     /// The end of the last fault.
     pub calm: Time,
     pub coverage: Coverage,
@@ -70,19 +74,21 @@ pub(super) struct World<'a> {
     free_slots: Vec<usize>,
     queued: u64,
     outbox: Outbox,
-    settled: bool,
+    pub settled: bool,
+    /// Whether the run goes on after the cluster has settled.
+    pub endless: bool,
 }
 
-impl<'a> World<'a> {
-    pub fn new(script: &'a Script, options: &'a Options) -> Self {
+impl World {
+    pub fn new(script: &Script, options: &Options) -> Self {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
         let mut world = Self {
-            script,
-            options,
+            script: script.clone(),
+            options: options.clone(),
             genesis,
             now: Time(0),
             rng: Rng::new(script.seed, 1),
@@ -93,8 +99,9 @@ impl<'a> World<'a> {
                 Observed::Data(DataGroup::new(options.rules), observer.clone()),
             ],
             observer,
-            steps: script.steps.iter().copied().map(Some).collect(),
+            steps: Vec::new(),
             disturbances: Vec::new(),
+            cuts: Vec::new(),
             calm: Time(0),
             coverage: Coverage::default(),
             lines: Vec::new(),
@@ -102,22 +109,21 @@ impl<'a> World<'a> {
             queue: BinaryHeap::new(),
             slots: Vec::new(),
             free_slots: Vec::new(),
-            queued: 0,
+            queued: AFTER_STEPS,
             outbox: Outbox::default(),
             settled: false,
+            endless: false,
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
-        for (place, (When::At(time) | When::Step(_, _, time), _)) in script.steps.iter().enumerate() {
-            world.at(*time, Due::Step(place));
-        }
-        world.add_clients();
+        script.steps.iter().for_each(|step| world.add_step(*step));
+        script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
         world.at(Time(1_500_000), Due::Review);
         world
     }
 
     /// Runs until this time, the first violation, or the end of the run.
     pub fn run_until(&mut self, end: Time) {
-        while !self.settled
+        while (self.endless || !self.settled)
             && self.observer.borrow().checker.broken.is_none()
             && let Some(&Reverse((time, _, slot))) = self.queue.peek()
             && time <= end
@@ -145,18 +151,39 @@ impl<'a> World<'a> {
         Report { violation, ended: self.now, digest: checker.digest(), coverage: self.coverage, lines: self.lines }
     }
 
+    pub fn add_step(&mut self, step: (When, Action)) {
+        let (place, (When::At(time) | When::Step(_, _, time), _)) = (self.steps.len(), step);
+        self.steps.push(Some(step));
+        self.enqueue(time.max(self.now), place as u64, Due::Step(place));
+    }
+
     pub fn at(&mut self, time: Time, due: Due) {
+        self.queued += 1;
+        self.enqueue(time, self.queued, due);
+    }
+
+    fn enqueue(&mut self, time: Time, order: u64, due: Due) {
         let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.slots.len() - 1
         });
         self.slots[slot] = Some(due);
-        self.queued += 1;
-        self.queue.push(Reverse((time, self.queued, slot)));
+        self.queue.push(Reverse((time, order, slot)));
     }
 
     pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
         self.machines.get_mut((node.0 as usize).checked_sub(1)?)
+    }
+
+    /// The zone and the capacity of a node. A node that has joined is like the last founder.
+    pub fn site(&self, node: NodeId) -> Option<(Zone, Resources)> {
+        self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
+    }
+
+    /// Whether a cut lies between two nodes.
+    pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
+        self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
     }
 
     pub fn note(&mut self, line: Line) {
@@ -172,6 +199,9 @@ impl<'a> World<'a> {
         }
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
+        }
+        if self.are_apart(from, to) {
+            return;
         }
         let mut arrival = self.now + self.rng.span(self.script.latency);
         for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
@@ -285,7 +315,7 @@ impl<'a> World<'a> {
 
     fn review(&mut self) {
         self.spawn();
-        if self.now >= self.calm && self.steps.iter().all(Option::is_none) {
+        if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
             match self.unsettled() {
                 None => self.settled = true,
                 Some(what) => self.observer.borrow_mut().checker.require(
@@ -296,6 +326,14 @@ impl<'a> World<'a> {
             }
         }
         self.at(self.now + REVIEW, Due::Review);
+    }
+
+    /// An endless run may keep a cut or lose a majority for good. The cluster then owes no progress.
+    fn is_excused(&self) -> bool {
+        let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
+        let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        self.endless && !(whole && self.cuts.is_empty())
     }
 
     /// The first thing that keeps the run from ending.

@@ -1,4 +1,4 @@
-// The browser tests of the element and of story.html, in one process so that they share a browser: `./test element`.
+// The browser tests of the element, story.html and map.html, in one process so that they share a browser: `./test element`.
 
 import "./playing.mjs";
 import "./hosts.mjs";
@@ -6,3 +6,4 @@ import "./loading.mjs";
 import "./sharing.mjs";
 import "./frameworks.mjs";
 import "./story.mjs";
+import "./map.mjs";

@@ -19,7 +19,7 @@ pub fn help(on: &Callback<Action>) -> Html {
                 <header><h2>{ words::TITLE }</h2>
                     <button class="square" id="help-close" aria-label={inspect::CLOSE} onclick={close}>{ glyph(Icon::Close) }</button>
                 </header>
-                <p>{ words::ABOUT }{ " " }<a href="docs/" tabindex="0" data-testid="docs">{ words::DOCS }</a>{ " · " }<a href="story.html" tabindex="0" data-testid="story">{ words::STORY }</a></p>
+                <p>{ words::ABOUT }{ " " }<a href="docs/" tabindex="0" data-testid="docs">{ words::DOCS }</a>{ " · " }<a href="story.html" tabindex="0" data-testid="story">{ words::STORY }</a>{ " · " }<a href="map.html" tabindex="0" data-testid="map">{ words::MAP }</a></p>
                 <dl>
                     { for words::KEYS.iter().map(|(keys, what)| html! {
                         <div key={*keys}><dt>{ for keys.split("  ").map(|key| html! { <kbd>{ key }</kbd> }) }</dt><dd>{ *what }</dd></div>

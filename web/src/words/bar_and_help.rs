@@ -184,6 +184,7 @@ pub mod help {
     /// The link to the documentation site.
     pub const DOCS: &str = "Read the documentation";
     pub const STORY: &str = "Open your cluster's logs";
+    pub const MAP: &str = "See a federation on a map";
     /// Key and what it does.
     pub const KEYS: [(&str, &str); 27] = [
         ("Space", "play, pause"),

@@ -1,0 +1,35 @@
+//! Which scenarios come with the page?
+
+/// The name in a link, and the scenario, of each lesson.
+pub const LESSONS: [(&str, &str); 4] = [
+    ("declared-dead", include_str!("../lessons/declared-dead.toml")),
+    ("agent-moved", include_str!("../lessons/agent-moved.toml")),
+    ("split-region", include_str!("../lessons/split-region.toml")),
+    ("bad-update", include_str!("../lessons/bad-update.toml")),
+];
+
+/// A cluster of this size without any step. A quarter of its nodes are edge nodes.
+#[must_use]
+pub fn sandbox(nodes: u32) -> String {
+    let (zones, regions) = match nodes {
+        0..50 => (3, ""),
+        50.. => (5, "regions = [[\"z1\", \"z2\", \"z3\"], [\"z4\", \"z5\"]]\n"),
+    };
+    let edges = nodes / 4 / zones * zones;
+    let mut text = format!(
+        "name = \"Agents that survive their machines\"\nseed = 1\nnodes = {nodes}\nzones = {zones}\n{regions}\
+         voters = {zones}\nedges = {edges}\n"
+    );
+    for agent in 0..(nodes / 4).clamp(3, 15) {
+        let replicas = if agent % 3 == 1 { "replicas = 2\n" } else { "" };
+        let kind = if agent % 3 == 2 && edges > 0 { "kind = \"edge\"\n" } else { "" };
+        text += &format!("\n[[agent]]\nzone = \"z{}\"\n{replicas}{kind}", agent % zones + 1);
+    }
+    text
+}
+
+/// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.
+#[must_use]
+pub fn witness(rule: &str) -> String {
+    format!("name = \"Without {rule}\"\nscript = \"{rule}\"\nwithout = [\"{rule}\"]\nuntil = \"105s\"\n")
+}

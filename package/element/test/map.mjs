@@ -1,0 +1,121 @@
+// map.html, under the relay's content security policy.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after } from "node:test";
+import { DIST, ROOT, axe, serve } from "./harness.mjs";
+import { inTab } from "./pages.mjs";
+
+const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "dark", reducedMotion: "reduce" };
+const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce", hasTouch: true };
+
+const relay = readFileSync(join(ROOT, "relay/src/page.rs"), "utf8");
+const POLICY = /"(default-src [^"]+)"/.exec(relay)[1].replace(/\{own\}|\\\n\s*/g, "");
+const site = await serve(DIST, () => ({ "Content-Security-Policy": POLICY }));
+after(() => site.close());
+
+const isPaused = (page) => page.locator('#map[data-pace="paused"]').waitFor();
+const holder = (page, agent, node) => page.locator(`#picture [data-pick="${agent}"][data-role="holder"][data-node="${node}"]`);
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+
+/** With reduced motion the run waits for Play. The tests then run it at full speed. */
+async function open(page, fragment = "") {
+  await page.goto(`${site.url}/map.html${fragment}`);
+  await isPaused(page);
+  await page.selectOption("#speed", "16");
+  await page.locator("#slow input").evaluate((box) => (box.checked = false));
+}
+
+async function centre(locator) {
+  const { x, y, width, height } = await locator.boundingBox();
+  return { x: x + width / 2, y: y + height / 2 };
+}
+
+const picture = (page) => page.evaluate(() => ["clock", "entries", "picture"].map((id) => document.getElementById(id).innerText.split("\n").sort()));
+
+inTab("the keyboard alone pulls a plug, the map explains the recovery, and a link restores it", async (page) => {
+  await open(page);
+  const press = async (...keys) => {
+    for (const key of keys) await page.keyboard.press(key);
+  };
+  await page.locator(".zone button").last().focus();
+  await press("Tab", "ArrowDown", "Enter");
+  assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
+  await press("Enter", "Escape");
+  assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
+  while (!(await page.locator("#procedure").innerText()).includes("serves it")) await press(".");
+  assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
+
+  await page.locator('#picture [data-pick="a1"]').press("Enter");
+  assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[^]*Not up: n4/);
+  assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[^]*n4 is down/);
+  // Only the program in map-counter.wasm can have counted.
+  assert.ok(Number(await holder(page, "a1", 7).locator("span").innerText()) > 0);
+  assert.deepEqual(await axe(page), []);
+
+  const [before, address] = [await picture(page), page.url()];
+  await button(page, "Share").click();
+  await page.waitForURL((url) => url.href !== address);
+  await page.reload();
+  await isPaused(page);
+  assert.deepEqual(await picture(page), before);
+}, WIDE);
+
+inTab("an agent that is dragged with the mouse moves in six steps", async (page) => {
+  await open(page);
+  const [from, to] = [await centre(holder(page, "a1", 4)), await centre(page.locator('[data-pick="n9"]'))];
+  await page.mouse.move(from.x, from.y);
+  await page.mouse.down();
+  await page.mouse.move(to.x, to.y, { steps: 3 });
+  await page.mouse.up();
+  await button(page, "Play").click();
+  await page.locator("#procedure").getByText("n9 serves it").waitFor();
+  assert.equal(await page.locator('#procedure [data-state="reached"]').count(), 6);
+  await button(page, "Undo the last action").click();
+  await holder(page, "a1", 4).waitFor();
+}, WIDE);
+
+inTab("on a phone a finger drags an agent, and the run judges a prediction", async (page) => {
+  await open(page);
+  const devtools = await page.context().newCDPSession(page);
+  const touch = (type, ...touchPoints) => devtools.send("Input.dispatchTouchEvent", { type, touchPoints });
+  await touch("touchStart", await centre(holder(page, "a1", 4)));
+  await touch("touchMove", await centre(page.locator('[data-pick="n9"]')));
+  await touch("touchEnd");
+  await button(page, "Play").click();
+  await holder(page, "a1", 9).waitFor();
+
+  await page.selectOption("#scenario", "split-region");
+  await button(page, "Yes, its host is healthy").click();
+  await page.getByRole("heading", { name: "The run says: No, they wait" }).waitFor();
+  await button(page, "Next question").click();
+  await button(page, "Answers marked as stale").click();
+  await page.getByRole("heading", { name: "You were right" }).waitFor();
+  assert.deepEqual(await axe(page), []);
+}, PHONE);
+
+inTab("a witness breaks its invariant, and its saved file passes with all rules", async (page) => {
+  await open(page);
+  await page.selectOption("#rule", "restart-new-epoch");
+  await button(page, "Run its witness").click();
+  await page.locator(".failure").getByText("An epoch belongs to one life of one node").waitFor();
+  assert.match(await page.locator("#invariants").innerText(), /broken/);
+
+  const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Save").click()]);
+  const text = readFileSync(await download.path(), "utf8").replace(/^without.*/m, "");
+  const choose = (more) => page.setInputFiles("#file", { name: "mine.toml", mimeType: "text/plain", buffer: Buffer.from(text + more) });
+  await choose("nodes = 9");
+  await page.getByRole("alert").getByText(/mine.toml cannot be opened: line 5, column 9/).waitFor();
+  await choose('[[expect]]\nat = "4s"\nagent = "a1"\nepoch = 2');
+  await page.locator("#expectations .ok").waitFor();
+  assert.match(await page.locator("#invariants").innerText(), /hold/);
+}, WIDE);
+
+inTab("a bad link gets one error, and the map works", async (page) => {
+  for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /cut short or damaged/], ["#lesson=<b>", /no such lesson/]]) {
+    await open(page, fragment);
+    await page.getByRole("alert").getByText(error).waitFor();
+    await holder(page, "a1", 4).waitFor();
+  }
+}, WIDE);

@@ -1,0 +1,37 @@
+// Turns a run into the fragment of a link, and back: `#run=SCENARIO&at=MS`, or `#lesson=NAME`.
+
+/** The scenario is compressed with a checksum, so a link that was cut or changed is refused. */
+export async function writeLink(text, at) {
+  const packed = await new Response(new Blob([text]).stream().pipeThrough(new CompressionStream("deflate"))).arrayBuffer();
+  const letters = btoa(Array.from(new Uint8Array(packed), (byte) => String.fromCharCode(byte)).join(""));
+  return `#run=${letters.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}&at=${at}`;
+}
+
+/** Returns `{ text, at }`, or throws an error that says what is wrong. */
+export async function readLink(fragment, lessons, maxBytes) {
+  const parts = new URLSearchParams(fragment.slice(1));
+  if (parts.has("lesson")) {
+    const text = lessons.get(parts.get("lesson"));
+    if (!text) throw new Error(`there is no such lesson. The lessons are ${[...lessons.keys()].join(", ")}`);
+    return { text };
+  }
+  const at = parts.get("at") ?? "0";
+  const text = /^\d{1,6}$/.test(at) && (await unpack(parts.get("run"), maxBytes).catch(() => null));
+  if (!text) throw new Error("it is cut short or damaged. Ask for the whole link");
+  return { text, at: Number(at) };
+}
+
+/** Stops soon after `maxBytes`. The engine then refuses the text for its length. */
+async function unpack(letters, maxBytes) {
+  const packed = Uint8Array.from(atob(letters.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
+  const stream = new Blob([packed]).stream().pipeThrough(new DecompressionStream("deflate"));
+  const reader = stream.pipeThrough(new TextDecoderStream()).getReader();
+  let text = "";
+  while (text.length <= maxBytes) {
+    const { value, done } = await reader.read();
+    if (done) return text;
+    text += value;
+  }
+  await reader.cancel();
+  return text;
+}

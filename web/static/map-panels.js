@@ -1,0 +1,223 @@
+// The words of the map, and the panels that show them. Each function turns the state into markup.
+
+class Markup extends String {}
+const ESCAPES = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
+
+function escaped(value) {
+  if (Array.isArray(value)) return value.map(escaped).join("");
+  if (value instanceof Markup) return value;
+  return value === false || value == null ? "" : String(value).replace(/[&<>"]/g, (letter) => ESCAPES[letter]);
+}
+
+/** Markup in which values are escaped, because a link can carry any text. `false` and `null` give nothing. */
+export const html = (parts, ...values) => new Markup(String.raw({ raw: parts }, ...values.map(escaped)));
+
+export const seconds = (ms) => `${(ms / 1000).toFixed(3)} s`;
+export const hue = (agent) => ((agent - 1) % 6) + 1;
+const sentence = (text) => (/^[a-z]\d/.test(text) ? text : text[0].toUpperCase() + text.slice(1));
+const phi = (tenths) => `φ ${(tenths / 10).toFixed(1)}`;
+const some = (nodes) => nodes.slice(0, 6).map((node) => `n${node}`).join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
+
+/** The label of a node: the most urgent thing that is true of it. */
+export function nodeWords({ kind, status, power, level, leased, leads: [cluster, data] }) {
+  const fault = { on: "", off: "off", paused: "paused" }[power];
+  const judged = status !== "up" ? status : level >= 5 ? (level >= 80 ? "φ ≥ 8" : phi(level)) : "";
+  if (fault || judged) return [fault, judged].filter(Boolean).join(" · ");
+  if (!leased) return "no lease";
+  return cluster && data ? "leads both" : cluster ? "leads cluster" : data ? "leads data" : kind;
+}
+
+/** What a copy of an agent shows beside its name. */
+export function roleWords({ count, writes }, role) {
+  const holder = writes === "waiting" ? "waits" : String(count);
+  return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
+}
+
+export const entry = ({ time, kind, text }) => html`<li data-kind="${kind}"><time>${seconds(time)}</time><span>${sentence(text)}</span></li>`;
+
+export const invariants = ({ violation }) =>
+  violation
+    ? html`<span class="bad"><i>✕</i> <span>An invariant is </span>broken</span>`
+    : html`<span class="ok"><i>✓</i> <span>All invariants </span>hold</span>`;
+
+export const notice = (text) => html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
+
+// The strip under the picture
+
+/** What happens after each step has been reached. */
+const DOINGS = {
+  suspend: ({ from }) => `n${from} cannot renew its lease. The leader waits until that lease has ended.`,
+  confirm: () => "No node fits, so the agent waits for one.",
+  reassign: ({ to }) => `n${to} acquires the next epoch and loads the history.`,
+  recover: ({ to }) => `n${to} serves. The clients have yet to find it.`,
+  quiesce: ({ from }) => `n${from} stops serving, and requests wait.`,
+  serialize: () => "The data group folds the history into a checkpoint.",
+  transfer: ({ to }) => `n${to} loads the state.`,
+  resume: ({ to }) => `n${to} acquires the next epoch and loads the rest.`,
+  "re-route": ({ from, to }) => `n${from} passes the waiting requests on to n${to}.`,
+  "clean up": ({ from }) => `n${from} deletes its copy.`,
+};
+const OUTCOMES = {
+  done: ({ to }, first, last) => `n${to} serves it. All steps took ${last - first} ms.`,
+  aborted: ({ from }) => `The move was aborted, and n${from} goes on in a new epoch.`,
+  refuted: ({ from }) => `n${from} has refuted the suspicion and keeps the agent.`,
+  lost: ({ from }) => `n${from} was lost during the move.`,
+};
+
+/** The procedure of the selected agent, or else the first that is under way, or else the one that ended last. */
+export function procedure({ frame, selected }) {
+  const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
+  const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
+  if (!it) return html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
+  const times = it.steps.map(([, time]) => time).filter((time) => time !== null);
+  const [first, last] = [Math.min(...times), Math.max(...times)];
+  const current = it.steps.findLastIndex(([, time]) => time === last);
+  const doing = current < 0 ? "The log has decided the move." : DOINGS[it.steps[current][0]](it);
+  const others = frame.procedures.filter((other) => other !== it && !other.outcome).length;
+  const step = ([name, time], index) =>
+    html`<li data-state="${time === null ? "ahead" : index === current && !it.outcome ? "current" : "reached"}">${name}</li>`;
+  return html`<p><b class="hued" data-hue="${hue(it.agent)}">a${it.agent}</b>
+      <b>${it.kind === "recovery" ? "recovery" : `${it.kind} move`} from n${it.from}${it.to && ` to n${it.to}`}</b>
+      ${others > 0 && html`<span class="quiet">and ${others} more</span>`}</p>
+    <ol>${it.steps.map(step)}</ol>
+    <p class="doing">${it.outcome ? OUTCOMES[it.outcome](it, Math.min(first, it.changed), it.changed) : doing}</p>`;
+}
+
+// The guide
+
+const TRIES = [
+  "Select a node that runs an agent, and pull its plug.",
+  "Drag an agent to another node.",
+  "Select a zone, and cut it off.",
+  "Select an agent to see why it is there.",
+];
+
+export function guide(state, rules) {
+  const { setup, frame } = state;
+  const failure = frame.violation && html`<div class="why failure"><h2>This no longer holds</h2>
+    <p>${sentence(frame.violation[0])}.</p><p class="cite">${frame.violation[1]}</p></div>`;
+  const off = setup.without.length > 0 && html`${setup.without.map((rule) => html`<p class="note"><b>${rule}</b> is off. It says: ${rules.get(rule)}</p>`)}
+    <div class="actions">${!frame.over && frame.time < frame.end && html`<button data-do="finish">Skip to the end</button>`}
+    <button data-do="allRules">Run with all rules</button></div>`;
+  const expectation = (text, at) =>
+    html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
+  const expectations = setup.expectations.length > 0 && html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
+  const welcome = !off && !expectations && !setup.about && html`<p>Each agent is a small WebAssembly program that counts.
+    Clients add to it all the time. When its machine fails, it goes on elsewhere with the same count.</p>
+    <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
+    <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
+  return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
+    ${setup.questions.length > 0 ? question(state) : welcome}${expectations}`;
+}
+
+function question({ setup: { questions }, frame, page, picks, undo }) {
+  const [it, picked, answer] = [questions[page], picks[page], frame.answers[page]];
+  const settled = answer !== null || frame.time >= it.by;
+  const verdict = (index) => settled && (index === answer ? "ok" : index === picked && "bad");
+  const choice = (words, index) => html`<button data-do="predict" data-with="${index}" class="${verdict(index)}"
+    aria-pressed="${String(index === picked)}" aria-disabled="${String(picked !== undefined)}">${words}</button>`;
+  const heading = answer === null ? "No choice came true" : answer === picked ? "You were right" : `The run says: ${it.choices[answer]}`;
+  const next = page + 1 < questions.length ? ["nextQuestion", "Next question"] : ["nextLesson", "Next lesson"];
+  const result = html`<div class="why" id="answer"><h2>${heading}</h2>
+    <p>${undo.length > 0 || answer === null ? "This run differs from the lesson's. The log says what has happened." : it.why}</p></div>
+    <div class="actions"><button class="primary" data-do="${next[0]}">${next[1]}</button></div>`;
+  return html`<p class="quiet">Question ${page + 1} of ${questions.length}</p><p>${it.text}</p><p class="ask">${it.ask}</p>
+    <div class="choices">${it.choices.map(choice)}</div>
+    ${settled ? result : html`<p class="quiet">${picked === undefined ? "Predict, and the run goes on." : "The run will tell."}</p>`}`;
+}
+
+// The inspector. Its facts change with each frame, so its controls are a part of their own.
+
+const values = (rows) => html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+const button = (words, step, danger) => html`<button data-step="${step}" class="${danger && "danger"}">${words}</button>`;
+
+/** Returns the facts, the actions and the reasons of the selection. */
+export function inspector(state, shapes) {
+  const [kind, id] = [state.selected?.[0], Number(state.selected?.slice(1))];
+  const agent = kind === "a" && state.frame.agents.find((it) => it.id === id);
+  if (agent) return inspectAgent(state, agent);
+  if (kind === "n" && state.frame.nodes[id - 1]) return inspectNode(state, id);
+  if (kind === "z" || kind === "r") return inspectArea(state, kind === "z" ? [id] : state.setup.regions[id - 1]);
+  return [key(shapes), "", ""];
+}
+
+function key(shapes) {
+  const shape = (kind, more = "") => html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${shapes[kind]}"/>${more}</svg>`;
+  const chip = (role) => html`<span class="agent" data-role="${role}" data-hue="1"><b>a1</b></span>`;
+  const rows = [
+    [shape("voter"), "A voter keeps the two logs: cluster and data. The crown leads the cluster."],
+    [shape("observer"), "An observer has no vote and hosts agents."],
+    [shape("edge"), "An edge node does so near the clients."],
+    [shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${shapes.observer}"/>`), "φ fills while a node is silent. Lines show who probes whom."],
+    [chip("holder"), "An agent, with its count."],
+    [chip("standby"), "A standby, ready to take over."],
+  ];
+  return html`<h2>Nothing is selected</h2><ul id="key">${rows.map(([sign, words]) => html`<li>${sign}<span>${words}</span></li>`)}</ul>`;
+}
+
+function inspectNode({ frame, layout }, id) {
+  const [{ status, power, phi: level, lease }, { kind, zone, room }] = [frame.nodes[id - 1], layout.sites[id - 1]];
+  const copies = frame.agents.filter((agent) => agent.copies.some(([node]) => node === id)).map((agent) => `a${agent.id}`);
+  const facts = values([
+    ["machine", { on: "runs", paused: "is paused", off: "has no power" }[power]],
+    ["the log says", status],
+    ["φ", level ? `${(level[1] / 10).toFixed(1)} at n${level[0]}` : "nobody watches"],
+    ["lease", lease > 0 ? `${(lease / 1000).toFixed(1)} s left` : "none"],
+    ["copies", room ? `${copies.join(" ") || "none"}; room for ${room}` : "hosts none"],
+  ]);
+  const actions = [
+    power === "off" ? button("Restore power", `restart = "n${id}"`) : button("Pull the plug", `crash = "n${id}"`, true),
+    power !== "off" && [1, 5].map((length) => button(`Pause ${length} s`, `pause = "n${id}"\nfor = "${length}s"`)),
+    status !== "quarantined" && button("Quarantine", `quarantine = "n${id}"`),
+  ];
+  return [html`<h2 class="name">n${id} <small>${kind} in z${zone}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
+}
+
+function inspectArea({ frame, layout, selected }, zones) {
+  const nodes = frame.nodes.filter((_, at) => zones.includes(layout.sites[at].zone));
+  const voters = layout.sites.filter(({ kind }) => kind === "voter");
+  const [off, cut] = [nodes.filter(({ power }) => power === "off").length, layout.cuts.some((it) => zones.every((zone) => it.includes(zone)))];
+  const word = selected[0] === "z" ? "zone" : "region";
+  const facts = values([
+    ["with power", `${nodes.length - off} of ${nodes.length} nodes`],
+    ["voters", `${voters.filter(({ zone }) => zones.includes(zone)).length} of the cluster's ${voters.length}`],
+    ["network", cut ? "cut off" : "connected"],
+  ]);
+  const actions = [
+    cut ? button("Heal the network", "heal = true") : button("Cut it off", `cut = "${selected}"`, true),
+    off < nodes.length && button(`Fail the ${word}`, `crash = "${selected}"`, true),
+    off > 0 && button("Restore power", `restart = "${selected}"`),
+    word === "zone" && button("Start an agent here", `start = { zone = "${selected}" }`),
+  ];
+  return [html`<h2 class="name">${selected} <small>${word}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
+}
+
+function inspectAgent({ run, layout, mode }, agent) {
+  const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
+  const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
+  const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option>n${at + 1}</option>`);
+  const modes = ["live", "stop-start"].map((it) => html`<option ${it === mode && "selected"}>${it}</option>`);
+  const actions = html`<div class="actions">
+    <span class="pick"><select id="target" aria-label="Move it to"><option value="">best node</option>${targets}</select></span>
+    <span class="pick"><select id="mode" aria-label="How it moves">${modes}</select></span>
+    <button data-do="move" data-with="a${agent.id}">Move</button></div>`;
+  const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;
+  return [html`${title}${facts}`, actions, reasons(JSON.parse(run.why(agent.id)), holder)];
+}
+
+function reasons(why, holder) {
+  if (!why?.here) return "";
+  const moved = why.moved.length > 0 && html`<div class="why" id="why-moved"><h2>Why did it move?</h2><ol class="entries">${why.moved.map(entry)}</ol></div>`;
+  return html`<div class="why" id="why-here"><h2>${holder ? "Why is it here?" : "Why has it no host?"}</h2>
+    <p>${sentence(why.here.text)}.</p>${why.judgement && judgement(why.judgement)}</div>${moved}`;
+}
+
+function judgement({ scores, others, filtered }) {
+  const row = ([node, [data, zone, affinity, load, copies]]) => html`<tr><th scope="row">n${node}${copies > 0 && "*"}</th>
+    ${[data, zone, affinity, load, data + zone + affinity + load].map((points) => html`<td>${points || "·"}</td>`)}</tr>`;
+  const heads = ["node", "data", "zone", "affinity", "room", "sum"].map((name) => html`<th scope="col">${name}</th>`);
+  return html`${scores.length > 0 && html`<table class="scores"><thead><tr>${heads}</tr></thead><tbody>${scores.map(row)}</tbody></table>`}
+    ${scores.some(([, points]) => points[4] > 0) && html`<p class="quiet">* Its zone has a copy already, which outweighs any sum.</p>`}
+    ${others > 0 && html`<p class="quiet">${others} more fit, and none is better. The lowest number breaks a tie.</p>`}
+    ${filtered.map(([reason, nodes]) => html`<p class="quiet">${sentence(reason.replace(/^(is|has) /, ""))}: ${some(nodes)}</p>`)}`;
+}

@@ -1,0 +1,249 @@
+// Draws zones, nodes, links and agents. `arrange` is the geometry. A `Picture` keeps its elements from frame to frame
+// and touches only those that change.
+
+import { hue, nodeWords, roleWords } from "./map-panels.js";
+
+const KINDS = ["voter", "observer", "edge"];
+/** Outlines in a box from −50 to 50. Each begins at the top, where its gauge begins to fill. */
+export const SHAPES = {
+  voter: "M0-40a40 40 0 0 1 0 80a40 40 0 0 1 0-80",
+  observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
+  edge: "M0-43 37-21.5V21.5L0 43-37 21.5V-21.5Z",
+};
+const SIGNS = { up: "", suspect: "?", down: "↓", quarantined: "!" };
+/** The gauge is full at this φ, in tenths. */
+const DOUBT = 80;
+
+const clamp = (value, low, high) => Math.min(high, Math.max(low, value));
+const range = (count) => Array.from({ length: count }, (_, index) => index);
+
+/** Gives each zone a column, and each kind of node its rows in all columns. Lengths are pixels. */
+export function arrange(sites, regions, width, height) {
+  const order = [...new Set([...regions.flat(), ...sites.map(({ zone }) => zone).sort()])];
+  const gap = width < 700 || height < 420 ? 7 : 16;
+  const [top, head] = [gap + (regions.length ? 26 : 0), height < 420 ? 28 : 38];
+  const regionOf = (zone) => regions.findIndex((zones) => zones.includes(zone));
+  const borders = order.map((zone, index) => index > 0 && regionOf(zone) !== regionOf(order[index - 1]));
+  const wide = (width - gap * (order.length + 1 + borders.filter(Boolean).length)) / order.length;
+  let left = -wide;
+  const zones = order.map((id, index) => {
+    left += wide + gap * (borders[index] ? 2 : 1);
+    const tiers = KINDS.map((kind) => range(sites.length).filter((at) => sites[at].zone === id && sites[at].kind === kind));
+    return { id, x: left, y: top, width: wide, height: height - top - gap, tiers };
+  });
+
+  const counts = KINDS.map((_, tier) => Math.max(...zones.map(({ tiers }) => tiers[tier].length)));
+  const grids = range(Math.max(...counts)).map((index) => {
+    const rows = counts.map((count) => Math.ceil(count / (index + 1)));
+    const [across, down] = [(wide - 4) / (index + 1), (height - top - gap - head - 4) / (rows[0] + rows[1] + rows[2])];
+    return { columns: index + 1, rows, across, down, fit: Math.min(across, down, 128) };
+  });
+  // Of equally roomy grids the widest wins, because links between nodes of one column hide each other.
+  const { columns, rows, across, down } = grids.reduce((best, grid) => (grid.fit >= best.fit ? grid : best));
+  const roomy = across >= 58 && down >= 72;
+  const size = roomy ? clamp(Math.min(across * 0.56, down - 46), 28, 72) : Math.min(across, down) * 0.7;
+
+  const nodes = [];
+  for (const zone of zones) {
+    let firstRow = 0;
+    for (const [tier, members] of zone.tiers.entries()) {
+      for (const [place, at] of members.entries()) {
+        const row = Math.floor(place / columns);
+        const inRow = Math.min(columns, members.length - row * columns);
+        const x = zone.x + wide / 2 + ((place % columns) - (inRow - 1) / 2) * across;
+        nodes[at] = { x, y: top + head + (firstRow + row + 0.5) * down - (roomy ? 17 : 0) };
+      }
+      firstRow += rows[tier];
+    }
+  }
+  const room = Math.max(1, ...sites.map((site) => site.room));
+  const chip = roomy ? Math.min(78, across / room - 4) : 26;
+  const bands = regions.map((members) => {
+    const own = zones.filter(({ id }) => members.includes(id));
+    return { x: own[0].x, y: gap - 3, width: own.at(-1).x + wide - own[0].x, height: 24 };
+  });
+  return { zones, bands, nodes, size, roomy, chip, width, height };
+}
+
+/** A link within a row bends over the nodes between its ends. */
+function curve(from, to) {
+  const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map(Math.round);
+  if (y1 === y2) return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
+  return `M${x1} ${y1}C${x1} ${(y1 + y2) / 2} ${x2} ${(y1 + y2) / 2} ${x2} ${y2}`;
+}
+
+const shown = new WeakMap();
+
+/** Calls `update` only if an element's look differs from that of the last call. */
+function ifChanged(element, look, update) {
+  if (shown.get(element) !== look) {
+    shown.set(element, look);
+    update();
+  }
+}
+
+const box = ({ x, y, width, height }) => `left:${x}px;top:${y}px;width:${width}px;height:${height}px`;
+
+export class Picture {
+  constructor(root) {
+    this.root = root;
+  }
+
+  /** Takes a new layout. Only other sites, or another size, make new elements. */
+  layOut(layout, regions) {
+    const { clientWidth: width, clientHeight: height } = this.root;
+    [this.layout, this.regions, this.version] = [layout, regions, (this.version ?? 0) + 1];
+    ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height]), () => this.build(width, height));
+  }
+
+  build(width, height) {
+    const { sites } = this.layout;
+    const { zones, bands, nodes, size, roomy, chip } = (this.plan = arrange(sites, this.regions, width, height));
+    const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
+    const slot = (at, index) => `<rect x="${this.slot(at, index).x}" y="${this.slot(at, index).y}" width="${chip}" height="20" rx="6"/>`;
+    const slots = roomy ? sites.flatMap((site, at) => range(site.room).map((index) => slot(at, index))) : [];
+    const node = ({ kind }, at) => `<button class="site" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
+      style="left:${nodes[at].x}px;top:${nodes[at].y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
+      <path class="outline" d="${SHAPES[kind]}"/><path class="gauge" pathLength="${DOUBT}" d="${SHAPES[kind]}"/>
+      <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b><i></i><span></span></button>`;
+    this.root.className = `${roomy ? "roomy" : "dense"} ${chip < 54 ? "terse" : ""} ${size < 22 ? "tiny" : ""}`;
+    this.root.style.cssText = `--size:${size}px;--chip:${chip}px`;
+    this.root.innerHTML = `
+      ${bands.map((band, index) => `<button class="region" data-pick="r${index + 1}" style="${box(band)}"></button>`).join("")}
+      ${zones.map((zone) => `<div class="zone" style="${box(zone)}"><button data-pick="z${zone.id}"></button></div>`).join("")}
+      <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/><g>${slots.join("")}</g></svg>
+      <svg class="routes" aria-hidden="true"><path/></svg>
+      ${sites.map(node).join("")}`;
+    const all = (selector) => [...this.root.querySelectorAll(selector)];
+    [this.sites, this.zones, this.bands] = [all(".site"), all(".zone"), all(".region")];
+    [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".routes path"), new Map()];
+    if (focused) this.element(focused)?.focus();
+  }
+
+  /** The upper left corner of a node's place for one copy. */
+  slot(at, index) {
+    const { nodes, size, roomy, chip } = this.plan;
+    const { x, y } = nodes[at];
+    if (!roomy) return { x: x - chip / 2 + index * 9, y: y + size * 0.22 + index * 9 };
+    return { x: x + (index - Math.max(1, this.layout.sites[at].room) / 2) * (chip + 4) + 2, y: y + size / 2 + 19 };
+  }
+
+  element(name) {
+    return this.root.querySelector(`[data-pick="${name}"]:not(.spare-copy)`);
+  }
+
+  draw(frame, selected) {
+    frame.nodes.forEach((node, at) => this.drawNode(frame, node, at + 1, selected));
+    this.drawAreas(selected);
+    this.drawLinks(frame, selected);
+    this.drawAgents(frame, selected);
+  }
+
+  drawNode(frame, { status, power, phi, lease }, id, selected) {
+    const element = this.sites[id - 1];
+    const level = status === "up" ? Math.min(DOUBT, phi?.[1] ?? 0) : 0;
+    const [first, second] = frame.leaders.map((leader) => leader === id);
+    const chosen = selected === `n${id}`;
+    ifChanged(element, `${status}${power}${level}${lease > 0}${first}${second}${chosen}`, () => {
+      const { kind, zone } = this.layout.sites[id - 1];
+      const words = nodeWords({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
+      const [, gauge, over] = element.firstElementChild.children;
+      const [, , sign, label] = element.children;
+      Object.assign(element.dataset, { status, power, leads: first, doubted: level >= 5 });
+      element.setAttribute("aria-pressed", chosen);
+      element.setAttribute("aria-label", `n${id} in z${zone}: ${words}`);
+      gauge.style.strokeDasharray = `${level} ${DOUBT}`;
+      over.setAttribute("d", { on: first ? "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z" : "", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" }[power]);
+      [sign.textContent, label.textContent] = [SIGNS[status], words];
+    });
+  }
+
+  drawAreas(selected) {
+    const isCut = (zone) => this.layout.cuts.some((cut) => cut.includes(zone));
+    const draw = (element, button, word, name, cut) =>
+      ifChanged(element, `${cut}${selected === name}`, () => {
+        element.dataset.cut = cut;
+        button.setAttribute("aria-pressed", selected === name);
+        button.innerHTML = `<span>${word}</span> <b>${name}</b>${cut ? " <em>cut off</em>" : ""}`;
+      });
+    this.plan.zones.forEach(({ id }, at) => draw(this.zones[at], this.zones[at].firstChild, "zone", `z${id}`, isCut(id)));
+    this.bands.forEach((band, at) => draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut)));
+  }
+
+  drawLinks(frame, selected) {
+    const { sites, links, cuts } = this.layout;
+    const path = (pairs) => pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
+    ifChanged(this.wires[0], `${this.version}${selected}`, () => {
+      const pairs = [...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values()];
+      const isSevered = ([a, b]) => cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
+      const whole = pairs.filter((pair) => !isSevered(pair));
+      const own = whole.filter((pair) => pair.some((node) => selected === `n${node}`));
+      [whole, pairs.filter(isSevered), own].forEach((some, index) => this.wires[index].setAttribute("d", path(some)));
+      this.wires[0].parentNode.style.setProperty("--strength", clamp(6 / Math.sqrt(pairs.length), 0.2, 1).toFixed(1));
+    });
+    const routes = frame.procedures.filter(({ to, from, outcome }) => to && to !== from && !outcome);
+    const d = path(routes.map(({ from, to }) => [from, to]));
+    ifChanged(this.route, d, () => this.route.setAttribute("d", d));
+  }
+
+  /** The holder keeps its element when the agent gets another host, so it glides there. */
+  drawAgents(frame, selected) {
+    const [taken, gone] = [new Map(), new Set(this.chips.keys())];
+    for (const agent of frame.agents) {
+      const name = `a${agent.id}`;
+      const copies = agent.copies.some(([, role]) => role === "holder") ? agent.copies : [[0, "pending"], ...agent.copies];
+      for (const [node, role] of copies) {
+        const index = taken.get(node) ?? 0;
+        taken.set(node, index + 1);
+        const main = role === "holder" || role === "pending";
+        const key = main ? name : `${name}@${node}`;
+        const element = this.chips.get(key) ?? this.addChip(key, agent.id, main);
+        gone.delete(key);
+        const { x, y } = node ? this.slot(node - 1, index) : { x: 20 + index * 86, y: this.plan.height - 26 };
+        const words = roleWords(agent, role);
+        ifChanged(element, `${x} ${y}${words}${selected === name}`, () => {
+          element.style.translate = `${x}px ${y}px`;
+          Object.assign(element.dataset, { role, node, waits: role === "holder" && agent.writes === "waiting" });
+          element.setAttribute("aria-pressed", selected === name);
+          element.setAttribute("aria-label", `${name} ${role === "holder" ? "runs" : words}${node ? ` on n${node}` : ""}`);
+          element.lastChild.textContent = words;
+        });
+      }
+    }
+    for (const key of gone) {
+      this.chips.get(key).remove();
+      this.chips.delete(key);
+    }
+  }
+
+  addChip(key, id, main) {
+    const element = Object.assign(document.createElement("button"), { className: main ? "agent" : "agent spare-copy" });
+    Object.assign(element.dataset, { pick: `a${id}`, hue: hue(id) });
+    element.tabIndex = main ? 0 : -1;
+    element.innerHTML = `<b>a${id}</b><span></span>`;
+    this.chips.set(key, this.root.appendChild(element));
+    return element;
+  }
+
+  /** The number of the node under a point of the window, if there is one. Its places for copies count as well. */
+  nodeAt(clientX, clientY) {
+    const { left, top } = this.root.getBoundingClientRect();
+    const { nodes, size, roomy } = this.plan;
+    const distances = nodes.map(({ x, y }) => Math.hypot(clientX - left - x, clientY - top - y - (roomy ? 16 : 0)));
+    const least = Math.min(...distances);
+    return least < size / 2 + (roomy ? 42 : 8) ? distances.indexOf(least) + 1 : undefined;
+  }
+
+  /** Moves the focus from a node to the nearest one in a direction. The nodes are one stop of the Tab key. */
+  walk(element, [dx, dy]) {
+    const from = this.plan.nodes[this.sites.indexOf(element)];
+    const costs = this.plan.nodes.map(({ x, y }) => {
+      const [ahead, aside] = [(x - from.x) * dx + (y - from.y) * dy, Math.abs((x - from.x) * dy + (y - from.y) * dx)];
+      return ahead > 1 ? ahead + aside * (dx ? 4 : 0.9) : Infinity;
+    });
+    if (Math.min(...costs) === Infinity) return;
+    const next = this.sites[costs.indexOf(Math.min(...costs))];
+    this.sites.forEach((site) => (site.tabIndex = site === next ? 0 : -1));
+    next.focus();
+  }
+}
