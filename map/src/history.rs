@@ -2,9 +2,9 @@
 //!
 //! A `History` folds the time line into a log, each agent's latest move or recovery, and the reasons for its place.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Choice, Decision, Fact, Mode, Role};
 use quorumscope_federation::node::{Event, Group, Step};
 use quorumscope_federation::scheduler::Explanation;
@@ -212,8 +212,6 @@ pub(crate) struct History {
     folded: usize,
     log: Vec<Entry>,
     leaders: [Option<NodeId>; 2],
-    /// The log has only the first verdict of many on one silence.
-    judged: BTreeSet<(NodeId, LogIndex)>,
     tracks: BTreeMap<AgentId, Track>,
 }
 
@@ -318,8 +316,8 @@ impl History {
     /// Returns whether the event belongs in the log.
     fn on_event(&mut self, node: NodeId, event: &Event, now: u32) -> bool {
         match event {
-            Event::Heard(_) => return false,
-            Event::Judged(verdict) => return self.judged.insert((verdict.node, verdict.since)),
+            // Each watcher has a verdict. The suspicion quotes the one that counted.
+            Event::Judged(_) | Event::Heard(_) => return false,
             Event::Began(agent, step) => {
                 self.moving(*agent).into_iter().for_each(|it| it.reach(&step.to_string(), now))
             }

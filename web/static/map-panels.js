@@ -13,7 +13,8 @@ function escaped(value) {
 export const html = (parts, ...values) => new Markup(String.raw({ raw: parts }, ...values.map(escaped)));
 
 export const seconds = (ms) => `${(ms / 1000).toFixed(3)} s`;
-export const hue = (agent) => ((agent - 1) % 6) + 1;
+/** The hues that look like a warning come last. */
+export const hue = (agent) => [1, 3, 4, 6, 5, 2][(agent - 1) % 6];
 const sentence = (text) => (/^[a-z]\d/.test(text) ? text : text[0].toUpperCase() + text.slice(1));
 const phi = (tenths) => `φ ${(tenths / 10).toFixed(1)}`;
 const some = (nodes) => nodes.slice(0, 6).map((node) => `n${node}`).join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
@@ -38,7 +39,7 @@ export const entry = ({ time, kind, text }) => html`<li data-kind="${kind}"><tim
 export const invariants = ({ violation }) =>
   violation
     ? html`<span class="bad"><i>✕</i> <span>An invariant is </span>broken</span>`
-    : html`<span class="ok"><i>✓</i> <span>All invariants </span>hold</span>`;
+    : html`<span class="ok"><i>✓</i> <span>All </span>invariants<span> hold</span></span>`;
 
 export const notice = (text) => html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
 
@@ -46,7 +47,7 @@ export const notice = (text) => html`<div class="notice"><span>${sentence(text)}
 
 /** What happens after each step has been reached. */
 const DOINGS = {
-  suspend: ({ from }) => `n${from} cannot renew its lease. The leader waits until that lease has ended.`,
+  suspend: ({ from }) => `The leader waits until the lease of n${from} has ended.`,
   confirm: () => "No node fits, so the agent waits for one.",
   reassign: ({ to }) => `n${to} acquires the next epoch and loads the history.`,
   recover: ({ to }) => `n${to} serves. The clients have yet to find it.`,
@@ -65,10 +66,11 @@ const OUTCOMES = {
 };
 
 /** The procedure of the selected agent, or else the first that is under way, or else the one that ended last. */
-export function procedure({ frame, selected }) {
+export function procedure({ frame, setup, selected }) {
   const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
   const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
-  if (!it) return html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
+  const hint = setup.questions.length > 0 ? "Predict in the guide, then watch the map." : "Select a node and pull its plug, or drag an agent to another node.";
+  if (!it) return html`<p class="hint">${hint}</p>`;
   const times = it.steps.map(([, time]) => time).filter((time) => time !== null);
   const [first, last] = [Math.min(...times), Math.max(...times)];
   const current = it.steps.findLastIndex(([, time]) => time === last);
@@ -86,10 +88,10 @@ export function procedure({ frame, selected }) {
 // The guide
 
 const TRIES = [
-  "Select a node that runs an agent, and pull its plug.",
+  "Select a node, and pull its plug.",
   "Drag an agent to another node.",
   "Select a zone, and cut it off.",
-  "Select an agent to see why it is there.",
+  "Select an agent to see why it runs where it does.",
 ];
 
 export function guide(state, rules) {
@@ -102,15 +104,15 @@ export function guide(state, rules) {
   const expectation = (text, at) =>
     html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
   const expectations = setup.expectations.length > 0 && html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
-  const welcome = !off && !expectations && !setup.about && html`<p>Each agent is a small WebAssembly program that counts.
-    Clients add to it all the time. When its machine fails, it goes on elsewhere with the same count.</p>
+  const welcome = !off && !expectations && !setup.about && html`<p>Each agent is a WebAssembly program that counts.
+    When its machine fails, it goes on elsewhere with the same count.</p>
     <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
     <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
   return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
     ${setup.questions.length > 0 ? question(state) : welcome}${expectations}`;
 }
 
-function question({ setup: { questions }, frame, page, picks, undo }) {
+function question({ setup: { questions }, frame, page, picks, altered }) {
   const [it, picked, answer] = [questions[page], picks[page], frame.answers[page]];
   const settled = answer !== null || frame.time >= it.by;
   const verdict = (index) => settled && (index === answer ? "ok" : index === picked && "bad");
@@ -119,7 +121,7 @@ function question({ setup: { questions }, frame, page, picks, undo }) {
   const heading = answer === null ? "No choice came true" : answer === picked ? "You were right" : `The run says: ${it.choices[answer]}`;
   const next = page + 1 < questions.length ? ["nextQuestion", "Next question"] : ["nextLesson", "Next lesson"];
   const result = html`<div class="why" id="answer"><h2>${heading}</h2>
-    <p>${undo.length > 0 || answer === null ? "This run differs from the lesson's. The log says what has happened." : it.why}</p></div>
+    <p>${altered || answer === null ? "This run differs from the lesson's. The log says what has happened." : it.why}</p></div>
     <div class="actions"><button class="primary" data-do="${next[0]}">${next[1]}</button></div>`;
   return html`<p class="quiet">Question ${page + 1} of ${questions.length}</p><p>${it.text}</p><p class="ask">${it.ask}</p>
     <div class="choices">${it.choices.map(choice)}</div>
@@ -192,14 +194,13 @@ function inspectArea({ frame, layout, selected }, zones) {
   return [html`<h2 class="name">${selected} <small>${word}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
 }
 
-function inspectAgent({ run, layout, mode }, agent) {
+function inspectAgent({ run, layout }, agent) {
   const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
   const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
   const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option>n${at + 1}</option>`);
-  const modes = ["live", "stop-start"].map((it) => html`<option ${it === mode && "selected"}>${it}</option>`);
   const actions = html`<div class="actions">
-    <span class="pick"><select id="target" aria-label="Move it to"><option value="">best node</option>${targets}</select></span>
-    <span class="pick"><select id="mode" aria-label="How it moves">${modes}</select></span>
+    <span class="pick"><select id="target" aria-label="Move it to"><option value="">the best</option>${targets}</select></span>
+    <span class="pick"><select id="mode" aria-label="How it moves"><option>live</option><option>stop-start</option></select></span>
     <button data-do="move" data-with="a${agent.id}">Move</button></div>`;
   const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;
   return [html`${title}${facts}`, actions, reasons(JSON.parse(run.why(agent.id)), holder)];
@@ -216,7 +217,7 @@ function judgement({ scores, others, filtered }) {
   const row = ([node, [data, zone, affinity, load, copies]]) => html`<tr><th scope="row">n${node}${copies > 0 && "*"}</th>
     ${[data, zone, affinity, load, data + zone + affinity + load].map((points) => html`<td>${points || "·"}</td>`)}</tr>`;
   const heads = ["node", "data", "zone", "affinity", "room", "sum"].map((name) => html`<th scope="col">${name}</th>`);
-  return html`${scores.length > 0 && html`<table class="scores"><thead><tr>${heads}</tr></thead><tbody>${scores.map(row)}</tbody></table>`}
+  return html`${scores.length > 0 && html`<table class="scores"><caption>The scores when n${scores[0][0]} got its copy</caption><thead><tr>${heads}</tr></thead><tbody>${scores.map(row)}</tbody></table>`}
     ${scores.some(([, points]) => points[4] > 0) && html`<p class="quiet">* Its zone has a copy already, which outweighs any sum.</p>`}
     ${others > 0 && html`<p class="quiet">${others} more fit, and none is better. The lowest number breaks a tie.</p>`}
     ${filtered.map(([reason, nodes]) => html`<p class="quiet">${sentence(reason.replace(/^(is|has) /, ""))}: ${some(nodes)}</p>`)}`;

@@ -40,8 +40,8 @@ export function arrange(sites, regions, width, height) {
   });
   // Of equally roomy grids the widest wins, because links between nodes of one column hide each other.
   const { columns, rows, across, down } = grids.reduce((best, grid) => (grid.fit >= best.fit ? grid : best));
-  const roomy = across >= 58 && down >= 72;
-  const size = roomy ? clamp(Math.min(across * 0.56, down - 46), 28, 72) : Math.min(across, down) * 0.7;
+  const roomy = across >= 58 && down >= 68;
+  const size = roomy ? clamp(Math.min(across * 0.6, down - 42), 28, 80) : Math.min(across, down) * 0.7;
 
   const nodes = [];
   for (const zone of zones) {
@@ -51,13 +51,16 @@ export function arrange(sites, regions, width, height) {
         const row = Math.floor(place / columns);
         const inRow = Math.min(columns, members.length - row * columns);
         const x = zone.x + wide / 2 + ((place % columns) - (inRow - 1) / 2) * across;
-        nodes[at] = { x, y: top + head + (firstRow + row + 0.5) * down - (roomy ? 17 : 0) };
+        nodes[at] = { x, y: top + head + (firstRow + row + 0.5) * down - (roomy ? 4 : 0) };
       }
       firstRow += rows[tier];
     }
   }
   const room = Math.max(1, ...sites.map((site) => site.room));
-  const chip = roomy ? Math.min(78, across / room - 4) : 26;
+  // The copies on a node lie below it: one under the other if there is height, or else side by side.
+  const tall = !roomy ? 15 : size >= 60 ? 26 : 20;
+  const stacked = roomy && down - size - 24 >= room * (tall + 3);
+  const chip = { width: roomy ? Math.min(tall * 3.8, across - 6) : 26, height: tall, stacked, row: across - 4 };
   const bands = regions.map((members) => {
     const own = zones.filter(({ id }) => members.includes(id));
     return { x: own[0].x, y: gap - 3, width: own.at(-1).x + wide - own[0].x, height: 24 };
@@ -68,7 +71,7 @@ export function arrange(sites, regions, width, height) {
 /** A link within a row bends over the nodes between its ends. */
 function curve(from, to) {
   const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map(Math.round);
-  if (y1 === y2) return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
+  if (y1 === y2) return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, y1 * 0.7, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
   return `M${x1} ${y1}C${x1} ${(y1 + y2) / 2} ${x2} ${(y1 + y2) / 2} ${x2} ${y2}`;
 }
 
@@ -82,6 +85,7 @@ function ifChanged(element, look, update) {
   }
 }
 
+const copiesOf = ({ copies }) => (copies.some(([, role]) => role === "holder") ? copies : [[0, "pending"], ...copies]);
 const box = ({ x, y, width, height }) => `left:${x}px;top:${y}px;width:${width}px;height:${height}px`;
 
 export class Picture {
@@ -100,18 +104,16 @@ export class Picture {
     const { sites } = this.layout;
     const { zones, bands, nodes, size, roomy, chip } = (this.plan = arrange(sites, this.regions, width, height));
     const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
-    const slot = (at, index) => `<rect x="${this.slot(at, index).x}" y="${this.slot(at, index).y}" width="${chip}" height="20" rx="6"/>`;
-    const slots = roomy ? sites.flatMap((site, at) => range(site.room).map((index) => slot(at, index))) : [];
-    const node = ({ kind }, at) => `<button class="site" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
+    const node = ({ kind }, at) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
       style="left:${nodes[at].x}px;top:${nodes[at].y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
       <path class="outline" d="${SHAPES[kind]}"/><path class="gauge" pathLength="${DOUBT}" d="${SHAPES[kind]}"/>
       <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b><i></i><span></span></button>`;
-    this.root.className = `${roomy ? "roomy" : "dense"} ${chip < 54 ? "terse" : ""} ${size < 22 ? "tiny" : ""}`;
-    this.root.style.cssText = `--size:${size}px;--chip:${chip}px`;
+    this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
+    this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;
     this.root.innerHTML = `
       ${bands.map((band, index) => `<button class="region" data-pick="r${index + 1}" style="${box(band)}"></button>`).join("")}
       ${zones.map((zone) => `<div class="zone" style="${box(zone)}"><button data-pick="z${zone.id}"></button></div>`).join("")}
-      <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/><g>${slots.join("")}</g></svg>
+      <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/></svg>
       <svg class="routes" aria-hidden="true"><path/></svg>
       ${sites.map(node).join("")}`;
     const all = (selector) => [...this.root.querySelectorAll(selector)];
@@ -120,12 +122,15 @@ export class Picture {
     if (focused) this.element(focused)?.focus();
   }
 
-  /** The upper left corner of a node's place for one copy. */
-  slot(at, index) {
+  /** The box of one of a node's `count` copies. Node 0 stands for the corner where agents without a host wait. */
+  slot(node, index, count) {
     const { nodes, size, roomy, chip } = this.plan;
-    const { x, y } = nodes[at];
-    if (!roomy) return { x: x - chip / 2 + index * 9, y: y + size * 0.22 + index * 9 };
-    return { x: x + (index - Math.max(1, this.layout.sites[at].room) / 2) * (chip + 4) + 2, y: y + size / 2 + 19 };
+    if (node === 0) return { x: 20 + index * Math.min(104, (this.plan.width - 120) / count), y: this.plan.height - chip.height - 4, width: 100 };
+    const { x, y } = nodes[node - 1];
+    if (!roomy) return { x: x - chip.width / 2 + index * 9, y: y + size * 0.22 + index * 9, width: chip.width };
+    if (chip.stacked) return { x: x - chip.width / 2, y: y + size / 2 + index * (chip.height + 3), width: chip.width };
+    const width = Math.min(chip.width, chip.row / count - 2);
+    return { x: x + (index - count / 2) * (width + 2) + 1, y: y + size / 2, width };
   }
 
   element(name) {
@@ -149,12 +154,12 @@ export class Picture {
       const words = nodeWords({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
       const [, gauge, over] = element.firstElementChild.children;
       const [, , sign, label] = element.children;
-      Object.assign(element.dataset, { status, power, leads: first, doubted: level >= 5 });
+      Object.assign(element.dataset, { status, power, leads: first, doubted: level >= 5, plain: words === kind });
       element.setAttribute("aria-pressed", chosen);
       element.setAttribute("aria-label", `n${id} in z${zone}: ${words}`);
       gauge.style.strokeDasharray = `${level} ${DOUBT}`;
       over.setAttribute("d", { on: first ? "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z" : "", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" }[power]);
-      [sign.textContent, label.textContent] = [SIGNS[status], words];
+      [sign.textContent, label.textContent] = [SIGNS[status], power === "on" ? words : `n${id} ${words}`];
     });
   }
 
@@ -189,21 +194,21 @@ export class Picture {
   /** The holder keeps its element when the agent gets another host, so it glides there. */
   drawAgents(frame, selected) {
     const [taken, gone] = [new Map(), new Set(this.chips.keys())];
+    const everywhere = frame.agents.flatMap(copiesOf).map(([node]) => node);
     for (const agent of frame.agents) {
       const name = `a${agent.id}`;
-      const copies = agent.copies.some(([, role]) => role === "holder") ? agent.copies : [[0, "pending"], ...agent.copies];
-      for (const [node, role] of copies) {
+      for (const [node, role] of copiesOf(agent)) {
         const index = taken.get(node) ?? 0;
         taken.set(node, index + 1);
         const main = role === "holder" || role === "pending";
         const key = main ? name : `${name}@${node}`;
         const element = this.chips.get(key) ?? this.addChip(key, agent.id, main);
         gone.delete(key);
-        const { x, y } = node ? this.slot(node - 1, index) : { x: 20 + index * 86, y: this.plan.height - 26 };
+        const { x, y, width } = this.slot(node, index, everywhere.filter((other) => other === node).length);
         const words = roleWords(agent, role);
-        ifChanged(element, `${x} ${y}${words}${selected === name}`, () => {
-          element.style.translate = `${x}px ${y}px`;
-          Object.assign(element.dataset, { role, node, waits: role === "holder" && agent.writes === "waiting" });
+        ifChanged(element, `${x} ${y} ${width} ${words}${selected === name}`, () => {
+          Object.assign(element.style, { translate: `${x}px ${y}px`, width: `${width}px` });
+          Object.assign(element.dataset, { role, node, terse: width < this.plan.chip.height * 3.1, waits: role === "holder" && agent.writes === "waiting" });
           element.setAttribute("aria-pressed", selected === name);
           element.setAttribute("aria-label", `${name} ${role === "holder" ? "runs" : words}${node ? ` on n${node}` : ""}`);
           element.lastChild.textContent = words;
@@ -225,13 +230,13 @@ export class Picture {
     return element;
   }
 
-  /** The number of the node under a point of the window, if there is one. Its places for copies count as well. */
+  /** The number of the node under a point of the window, if there is one. Its surroundings count as well. */
   nodeAt(clientX, clientY) {
     const { left, top } = this.root.getBoundingClientRect();
     const { nodes, size, roomy } = this.plan;
-    const distances = nodes.map(({ x, y }) => Math.hypot(clientX - left - x, clientY - top - y - (roomy ? 16 : 0)));
+    const distances = nodes.map(({ x, y }) => Math.hypot(clientX - left - x, clientY - top - y - (roomy ? 10 : 0)));
     const least = Math.min(...distances);
-    return least < size / 2 + (roomy ? 42 : 8) ? distances.indexOf(least) + 1 : undefined;
+    return least < size / 2 + (roomy ? 30 : 8) ? distances.indexOf(least) + 1 : undefined;
   }
 
   /** Moves the focus from a node to the nearest one in a direction. The nodes are one stop of the Tab key. */

@@ -17,6 +17,7 @@ const ALOUD_MS = 2000;
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 const $ = (id) => document.getElementById(id);
+const titleOf = (lesson) => /^name = "(.*)"/.exec(lesson)[1];
 const { html } = panels;
 const picture = new Picture($("picture"));
 let lessons, rules, maxBytes;
@@ -37,6 +38,8 @@ const state = {
   /** The question that the guide shows, and each question's predicted choice; −1 if it was skipped. */
   page: 0,
   picks: [],
+  /** Whether the run is no longer the one that its questions were written for. */
+  altered: false,
   /** The scenario and the time before each action. */
   undo: [],
 };
@@ -55,14 +58,15 @@ function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}
   state.run?.free();
   const setup = JSON.parse(run.setup());
   const goal = Math.max(at, setup.start);
-  const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep && state.picks[index]) ?? -1);
-  Object.assign(state, { run, setup, goal, playing, frame: null, page: Math.max(0, picks.length - 1) });
-  state.picks = keep ? picks : picks.fill(-1);
+  const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
+  Object.assign(state, { run, setup, goal, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
   if (!keep) Object.assign(state, { selected: null, undo: [] });
   $("entries").replaceChildren();
   $("marks").replaceChildren();
   $("seed").value = setup.seed;
-  $("scenario").value = [...lessons].find(([, lesson]) => text.startsWith(lesson.trimEnd()))?.[0] ?? "";
+  const [name, original] = [...lessons].find(([, lesson]) => titleOf(lesson) === setup.name) ?? ["", text];
+  $("scenario").value = name;
+  state.altered = text !== original || state.undo.length > 0;
   tell(null);
   return true;
 }
@@ -83,16 +87,17 @@ function change(key, value) {
 }
 
 function act(step) {
-  if (state.frame.over) return tell("this run is over: undo an action, or go back in time");
+  if (state.frame?.over) return tell("this run is over: undo an action, or go back in time");
   const before = { text: state.run.text(), at: state.run.now() };
   try {
     state.run.act(step);
   } catch (error) {
     return tell(error.message);
   }
-  const unheard = /^(move|quarantine)/.test(step) && state.frame.leaders[0] === null;
+  const unheard = /^(move|quarantine)/.test(step) && state.frame?.leaders[0] === null;
   tell(unheard ? "the cluster has no leader, so nobody takes this command" : null);
   state.undo.push(before);
+  state.altered = true;
   state.clock = state.run.now();
   remember();
 }
@@ -208,6 +213,7 @@ function draw(now, slow) {
   write($("procedure"), panels.procedure(state));
   write($("lesson"), panels.guide(state, rules));
   panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
+  if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
   if (answered || (frame.violation && !before?.violation)) {
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
@@ -397,7 +403,7 @@ async function start() {
   await Promise.all([init(), install("counter", "map-counter.wasm")]);
   const [named, sentences, bytes] = JSON.parse(catalogue());
   [lessons, rules, maxBytes] = [new Map(named), new Map(sentences), bytes];
-  const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${/^name = "(.*)"/.exec(text)[1]}</option>`;
+  const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${titleOf(text)}</option>`;
   write($("scenario"), html`<option value="">Free play</option>${named.map(lesson)}`);
   write($("rule"), html`${sentences.map(([name]) => html`<option ${name === "fence-records" && "selected"}>${name}</option>`)}`);
   FIELDS.rule($("rule"));
@@ -412,7 +418,7 @@ async function start() {
   on("pointerdown", onPointerDown);
   on("change", ({ target }) => FIELDS[target.id]?.(target));
   on("hashchange", () => follow(location.hash));
-  new ResizeObserver(() => (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
+  new ResizeObserver(() => state.frame && (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
   redraw();
 }
 
