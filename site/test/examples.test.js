@@ -93,8 +93,9 @@ const RUNNERS = {
   html: ({ code }) => inBrowser(`${code}<script src="quorum-scope.js"></script>`),
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
+    const command = file === "federation.toml" ? "federation run" : "run";
     // pages.test.js starts the figures.
-    if (!code.startsWith("#: quorum-scope")) quorumscope(`run ${file ?? "example.toml"}`);
+    if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },
 };
 

@@ -10,7 +10,6 @@ export const SHAPES = {
   observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
   edge: "M0-43 37-21.5V21.5L0 43-37 21.5V-21.5Z",
 };
-const SIGNS = { up: "", suspect: "?", down: "↓", quarantined: "!" };
 /** The gauge is full at this φ, in tenths. */
 const DOUBT = 80;
 
@@ -107,7 +106,7 @@ export class Picture {
     const node = ({ kind }, at) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
       style="left:${nodes[at].x}px;top:${nodes[at].y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
       <path class="outline" d="${SHAPES[kind]}"/><path class="gauge" pathLength="${DOUBT}" d="${SHAPES[kind]}"/>
-      <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b><i></i><span></span></button>`;
+      <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b> <i></i><span></span></button>`;
     this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
     this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;
     this.root.innerHTML = `
@@ -153,13 +152,13 @@ export class Picture {
       const { kind, zone } = this.layout.sites[id - 1];
       const words = nodeWords({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
       const [, gauge, over] = element.firstElementChild.children;
-      const [, , sign, label] = element.children;
+      const [, name, , label] = element.children;
       Object.assign(element.dataset, { status, power, leads: first, doubted: level >= 5, plain: words === kind });
       element.setAttribute("aria-pressed", chosen);
-      element.setAttribute("aria-label", `n${id} in z${zone}: ${words}`);
+      element.setAttribute("aria-label", `Node ${name.textContent} ${words}, in z${zone}`);
       gauge.style.strokeDasharray = `${level} ${DOUBT}`;
       over.setAttribute("d", { on: first ? "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z" : "", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" }[power]);
-      [sign.textContent, label.textContent] = [SIGNS[status], power === "on" ? words : `n${id} ${words}`];
+      label.textContent = power === "on" ? words : `n${id} ${words}`;
     });
   }
 
@@ -210,7 +209,7 @@ export class Picture {
           Object.assign(element.style, { translate: `${x}px ${y}px`, width: `${width}px` });
           Object.assign(element.dataset, { role, node, terse: width < this.plan.chip.height * 3.1, waits: role === "holder" && agent.writes === "waiting" });
           element.setAttribute("aria-pressed", selected === name);
-          element.setAttribute("aria-label", `${name} ${role === "holder" ? "runs" : words}${node ? ` on n${node}` : ""}`);
+          element.setAttribute("aria-label", `Agent ${name} ${words}${node ? `, on n${node}` : ""}`);
           element.lastChild.textContent = words;
         });
       }
@@ -225,7 +224,7 @@ export class Picture {
     const element = Object.assign(document.createElement("button"), { className: main ? "agent" : "agent spare-copy" });
     Object.assign(element.dataset, { pick: `a${id}`, hue: hue(id) });
     element.tabIndex = main ? 0 : -1;
-    element.innerHTML = `<b>a${id}</b><span></span>`;
+    element.innerHTML = `<b>a${id}</b> <span></span>`;
     this.chips.set(key, this.root.appendChild(element));
     return element;
   }

@@ -329,7 +329,7 @@ const FIELDS = {
   seek: ({ value }) => seek(Number(value)),
   async file(field) {
     const [file] = field.files;
-    if (file) begin(await file.slice(0, maxBytes + 1).text(), { refusal: `${file.name} cannot be opened: ` });
+    if (file) begin(await file.slice(0, maxBytes + 1).text(), { refusal: `the file ${file.name} cannot be opened: ` });
     field.value = "";
     redraw();
   },

@@ -51,7 +51,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[^]*Not up: n4/);
   assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[^]*n4 is down/);
   // Only the program in map-counter.wasm can have counted.
-  assert.ok(Number(await holder(page, "a1", 7).locator("span").innerText()) > 0);
+  assert.match(await page.locator("#facts").innerText(), /count\s+[1-9]/);
   assert.deepEqual(await axe(page), []);
 
   const [before, address] = [await picture(page), page.url()];
