@@ -1,14 +1,15 @@
 //! The data group's state machine: the history and the client sessions of each agent.
 //!
-//! The data group knows nothing about nodes or leases. It accepts a [`Record`] only with the acquired epoch and the
+//! The data group knows nothing about leases. It accepts a [`Record`] only with the acquired epoch and the
 //! next number. This fence, and not the lease, guards writes: a host may check its lease, sleep ten seconds, and then
 //! write.
 //!
 //! A client sends one request to an agent at a time, so a session is the client's last request with its answer.
 //!
-//! Left out: sessions do not expire, and a history is never deleted.
+//! An agent keeps [`MAX_SESSIONS`] sessions, and a further client makes the oldest one expire. Each request names a
+//! record that existed before it was first sent. If no later record has lost its session, the request has not run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::entry::{Entry, EntryKind};
@@ -16,18 +17,18 @@ use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{ClientId, Digest, RequestNumber};
+use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::{Answer, Change, State};
 use crate::rules::{Rule, Rules};
-use crate::types::{AgentId, Epoch, Seq, decode, digest, encode};
+use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
 
 /// The group makes a checkpoint by itself after this many bytes of changes. They are what a load may have to replay.
 const CHECKPOINT_BYTES: u64 = 4 << 20;
 /// What a change costs beside its bytes, so that empty changes lead to a checkpoint too.
 const CHANGE_BYTES: u64 = 64;
-/// The most clients of one agent. Each has a session with an answer.
+/// The most sessions of one agent. Each holds an answer.
 pub const MAX_SESSIONS: usize = 4_096;
 
 /// One request's effect on an agent.
@@ -41,6 +42,8 @@ pub struct Record {
     pub client: ClientId,
     /// The client's number for the request.
     pub number: RequestNumber,
+    /// A record that existed before the client first sent the request.
+    pub seen: Seq,
     /// The request.
     pub request: Bytes,
     /// What the program changed.
@@ -74,6 +77,10 @@ pub enum Operation {
         /// The digest of the host's state.
         digest: Digest,
     },
+    /// Delete the history, and refuse every epoch from now on.
+    Drop,
+    /// Refuse all commands of this node from now on. The agent and the epoch do not matter.
+    Ban(NodeId),
 }
 
 /// The record of a client's last request.
@@ -96,14 +103,14 @@ pub enum Outcome {
     Done,
     /// The request is in the history, by this record. It may be an earlier one than the host sent.
     Recorded(Receipt),
-    /// Another epoch is acquired.
+    /// Another epoch is acquired, the agent is dropped, or the sender is banned.
     Fenced,
     /// The host's state is not the end of the history.
     Diverged,
     /// The client has sent a later request since.
     Outdated,
-    /// The agent has [`MAX_SESSIONS`] other clients.
-    TooManyClients,
+    /// The request may have run in a session that has expired. The history ends with this record.
+    Expired(Seq),
     /// The bytes are no command.
     Malformed,
 }
@@ -137,13 +144,15 @@ struct History {
     tail: Vec<Change>,
     tail_bytes: u64,
     sessions: BTreeMap<ClientId, Receipt>,
+    /// The latest record whose session has expired.
+    expired: Seq,
     /// The last fenced request. It is set only without the rule `refusal-frees-number`.
     used_up: Option<(ClientId, RequestNumber)>,
 }
 
 impl History {
-    fn append(&mut self, epoch: Epoch, record: Record, rules: Rules) -> Outcome {
-        let Record { seq, client, number, change, answer, .. } = record;
+    fn append(&mut self, epoch: Epoch, record: Record, most_sessions: usize, rules: Rules) -> Outcome {
+        let Record { seq, client, number, seen, change, answer, .. } = record;
         if epoch != self.epoch && rules.on(Rule::FenceRecords) || self.used_up == Some((client, number)) {
             self.used_up = (!rules.on(Rule::RefusalFreesNumber)).then_some((client, number));
             return Outcome::Fenced;
@@ -151,7 +160,7 @@ impl History {
         match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
             Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
             Some(last) if last.number > number => return Outcome::Outdated,
-            None if self.sessions.len() >= MAX_SESSIONS => return Outcome::TooManyClients,
+            None if seen < self.expired && rules.on(Rule::ExpireSafely) => return Outcome::Expired(self.seq),
             Some(_) | None => {}
         }
         if seq != self.seq.next() {
@@ -165,6 +174,12 @@ impl History {
         }
         let receipt = Receipt { number, epoch, seq, answer };
         self.sessions.insert(client, receipt.clone());
+        if self.sessions.len() > most_sessions
+            && let Some((seq, oldest)) = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min()
+        {
+            self.sessions.remove(&oldest);
+            self.expired = seq;
+        }
         Outcome::Recorded(receipt)
     }
 
@@ -174,18 +189,56 @@ impl History {
     }
 }
 
+/// What the data group refuses for good.
+#[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
+struct Refused {
+    /// The dropped agents, as the first and the last of each run. Only living agents lie between two runs.
+    agents: BTreeMap<AgentId, AgentId>,
+    nodes: BTreeSet<NodeId>,
+}
+
+impl Refused {
+    fn has(&self, agent: AgentId) -> bool {
+        self.agents.range(..=agent).next_back().is_some_and(|(_, last)| agent <= *last)
+    }
+
+    fn add(&mut self, agent: AgentId) {
+        if !self.has(agent) {
+            let before = self.agents.range(..agent).next_back().filter(|(_, last)| last.0 + 1 == agent.0);
+            let first = before.map_or(agent, |(first, _)| *first);
+            let last = self.agents.remove(&AgentId(agent.0.saturating_add(1))).unwrap_or(agent);
+            self.agents.insert(first, last);
+        }
+    }
+}
+
 /// A replica's state of the data group.
 #[derive(Clone, Debug, Default)]
 pub struct DataGroup {
     rules: Rules,
+    /// In place of [`MAX_SESSIONS`].
+    most_sessions: Option<usize>,
     histories: BTreeMap<AgentId, History>,
+    refused: Refused,
 }
 
 impl DataGroup {
     /// A group without histories.
     #[must_use]
     pub fn new(rules: Rules) -> Self {
-        Self { rules, histories: BTreeMap::new() }
+        Self { rules, ..Self::default() }
+    }
+
+    /// Keeps fewer sessions, so that short runs see them expire. All replicas need the same number.
+    #[must_use]
+    pub fn with_sessions(self, most: usize) -> Self {
+        Self { most_sessions: Some(most), ..self }
+    }
+
+    /// Whether it stores a history of this agent.
+    #[must_use]
+    pub fn holds(&self, agent: AgentId) -> bool {
+        self.histories.contains_key(&agent)
     }
 
     /// The last record of an agent.
@@ -197,14 +250,28 @@ impl DataGroup {
     /// Equal states have equal digests.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        digest(&self.histories)
+        digest(&(&self.histories, &self.refused))
     }
 
     /// Applies a command.
     pub fn execute(&mut self, Command { agent, epoch, operation }: Command) -> Outcome {
-        let history = self.histories.entry(agent).or_default();
+        let history = match operation {
+            Operation::Ban(node) => {
+                self.refused.nodes.insert(node);
+                return Outcome::Done;
+            }
+            Operation::Drop => {
+                self.histories.remove(&agent);
+                self.refused.add(agent);
+                return Outcome::Done;
+            }
+            _ if self.refused.has(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
+            _ => self.histories.entry(agent).or_default(),
+        };
         match operation {
-            Operation::Append(record) => history.append(epoch, record, self.rules),
+            Operation::Append(record) => {
+                history.append(epoch, record, self.most_sessions.unwrap_or(MAX_SESSIONS), self.rules)
+            }
             Operation::Acquire if epoch >= history.epoch => {
                 history.epoch = epoch;
                 Outcome::Done
@@ -217,14 +284,16 @@ impl DataGroup {
                     Outcome::Diverged
                 }
             }
-            Operation::Acquire | Operation::Checkpoint { .. } => Outcome::Fenced,
+            Operation::Acquire | Operation::Checkpoint { .. } | Operation::Drop | Operation::Ban(_) => Outcome::Fenced,
         }
     }
 
     /// Answers a read.
     #[must_use]
     pub fn load(&self, Load { agent, after }: Load) -> Loaded {
-        let Some(History { seq, checkpoint, tail, .. }) = self.histories.get(&agent) else { return Loaded::default() };
+        let Some(History { seq, checkpoint, tail, .. }) = self.histories.get(&agent) else {
+            return Loaded { checkpoint: (after > Seq(0)).then(State::default), ..Loaded::default() };
+        };
         let missing = seq.0.checked_sub(after.0).and_then(|missing| usize::try_from(missing).ok());
         match missing.and_then(|missing| tail.get(tail.len().checked_sub(missing)?..)) {
             Some(changes) => Loaded { checkpoint: None, changes: changes.to_vec(), seq: *seq },
@@ -236,7 +305,10 @@ impl DataGroup {
 impl Machine for DataGroup {
     fn apply(&mut self, entry: &Entry) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
-            let outcome = decode(&entry.payload).map_or(Outcome::Malformed, |command| self.execute(command));
+            let outcome = match self.refused.nodes.contains(&sender(entry.client)) && self.rules.on(Rule::BanInData) {
+                true => Outcome::Fenced,
+                false => decode(&entry.payload).map_or(Outcome::Malformed, |command| self.execute(command)),
+            };
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
         })
     }
@@ -246,11 +318,11 @@ impl Machine for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&self.histories))
+        (self.digest(), encode(&(&self.histories, &self.refused)))
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.histories = decode(&snapshot.data).ok_or(NotAState)?;
+        (self.histories, self.refused) = decode(&snapshot.data).ok_or(NotAState)?;
         Ok(())
     }
 }
@@ -265,7 +337,8 @@ mod tests {
         let change = Change([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
         let (seq, client, number) = (Seq(seq), ClientId(client), RequestNumber(seq));
         let (request, answer) = (Bytes::new(), Ok(Bytes::new()));
-        let record = Record { seq, before: Digest(0), client, number, request, change: change.clone(), answer };
+        let record =
+            Record { seq, before: Digest(0), client, number, seen: Seq(0), request, change: change.clone(), answer };
         (change, group.execute(Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) }))
     }
 
@@ -287,12 +360,21 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_with_all_its_sessions_refuses_new_clients_only() {
+    fn a_further_client_takes_the_oldest_session_whose_request_then_cannot_run_again() {
         let (mut group, most) = (DataGroup::default(), MAX_SESSIONS as u64);
-        for client in 1..=most {
-            append(&mut group, client, client, 0);
+        for client in 1..=most + 1 {
+            assert!(matches!(append(&mut group, client, client, 0).1, Outcome::Recorded(_)));
         }
-        assert_eq!(append(&mut group, most + 1, most + 1, 0).1, Outcome::TooManyClients);
-        assert!(matches!(append(&mut group, most + 1, 1, 0).1, Outcome::Recorded(_)));
+        assert_eq!(group.histories[&AGENT].sessions.len(), MAX_SESSIONS);
+        assert_eq!(append(&mut group, 1, 1, 0).1, Outcome::Expired(Seq(most + 1)));
+        assert!(matches!(append(&mut group, 2, 2, 0).1, Outcome::Recorded(Receipt { seq: Seq(2), .. })));
+    }
+
+    #[test]
+    fn dropped_agents_with_neighbouring_numbers_take_one_entry() {
+        let mut refused = Refused::default();
+        [2, 4, 7, 3, 1, 3].into_iter().for_each(|agent| refused.add(AgentId(agent)));
+        assert_eq!((0..9).filter(|agent| refused.has(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);
+        assert_eq!(refused.agents.len(), 2);
     }
 }

@@ -81,6 +81,20 @@ rules! {
     FreeLast = "free-last", Safety;
     /// A joining node proves that it holds the token's secret.
     TokenProof = "token-proof", Safety;
+    /// The data group drops an ended agent only after its copies are gone.
+    DropLast = "drop-last", Safety;
+    /// The data group refuses every epoch of an agent that it has dropped.
+    EndForGood = "end-for-good", Safety;
+    /// A node leaves only after its agents have moved away.
+    DrainFirst = "drain-first", Safety;
+    /// A host that cannot reach the data group gives up its agents.
+    NoDataResigns = "no-data-resigns", Liveness;
+    /// A host gives up its agents only if another node reaches the data group.
+    AskBeforeResign = "ask-before-resign", Liveness;
+    /// The data group refuses a request that may have run in an expired session.
+    ExpireSafely = "expire-safely", Safety;
+    /// The data group refuses the commands of a node in quarantine.
+    BanInData = "ban-in-data", Safety;
 }
 
 impl fmt::Display for Rule {
@@ -105,7 +119,7 @@ pub struct NotARule;
 /// Which rules hold. By default all do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    off: u32,
+    off: u64,
 }
 
 impl Rules {

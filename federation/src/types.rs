@@ -4,10 +4,10 @@ use core::fmt;
 use core::hash::{Hash, Hasher as _};
 
 use quorumscope_core::digest::Chain;
-use quorumscope_core::types::{Digest, Incarnation};
+use quorumscope_core::types::{ClientId, Digest, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// The most nodes in a cluster. A placement and a lease each look at all of them.
+/// The most nodes in a cluster. Each renewal of a lease looks at all of them.
 pub const MAX_NODES: usize = 4_096;
 
 macro_rules! number {
@@ -66,10 +66,10 @@ pub struct Life {
     pub deaths: u32,
 }
 
-/// What a node is to the cluster group.
+/// What a node is to the groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// It votes.
+    /// It votes in one group or in both.
     Voter,
     /// It has no vote.
     Observer,
@@ -101,6 +101,15 @@ impl Resources {
             memory_mib: self.memory_mib.saturating_sub(need.memory_mib),
         }
     }
+
+    /// What is there after `need` is given back.
+    #[must_use]
+    pub fn more(self, need: Self) -> Self {
+        Self {
+            cpu_milli: self.cpu_milli.saturating_add(need.cpu_milli),
+            memory_mib: self.memory_mib.saturating_add(need.memory_mib),
+        }
+    }
 }
 
 /// What the scheduler knows about a node's machine.
@@ -112,6 +121,11 @@ pub struct Profile {
     pub kind: Kind,
     /// What it offers to agents.
     pub capacity: Resources,
+}
+
+/// The node that sent a command. The voter that took the command has put it into the entry's client number.
+pub(crate) fn sender(client: ClientId) -> NodeId {
+    NodeId((client.0 >> 20) as u32)
 }
 
 /// A digest that is the same natively and in wasm. It is not cryptographic.

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::{
-    AbortCause, Agent, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, Member, Refusal, Role, Spec,
+    AbortCause, Agent, Chore, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, Member, Refusal, Role, Spec,
+    Want,
 };
+use crate::join::Departure;
 use crate::rules::Rule;
-use crate::types::{AgentId, Epoch, Life};
+use crate::types::{AgentId, Life};
 
 /// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
 const MAX_REPLICAS: u8 = 9;
@@ -23,6 +25,7 @@ impl ClusterGroup {
                 let known = self.state.roster.members().contains_key(&application.applicant.node);
                 self.state.roster.admit(&application, self.state.log_time, self.rules)?;
                 self.decisions.extend((!known).then_some(Decision::Joined(application.applicant.node)));
+                self.review(application.applicant.node);
             }
             Command::Up(node, life) => self.on_up(node, life)?,
             Command::Refute(node, suspicion) => {
@@ -43,18 +46,37 @@ impl ClusterGroup {
                 self.drop_copies(node, false);
             }
             Command::Spawn(specs) => self.on_spawn(specs)?,
-            Command::Migrate { agent, epoch, to, mode } => self.begin_move(agent, epoch, to, mode)?,
+            Command::Migrate { agent, epoch, to, mode } => self.on_migrate(agent, epoch, to, mode)?,
             Command::Abort(id, epoch) => {
-                let agent = self.state.agents.get(&id).ok_or(Refusal::NoAgent(id))?;
+                let agent = self.living(id)?;
                 require(agent.epoch == epoch && agent.moving.is_some())?;
                 self.abort(id, AbortCause::Operator);
             }
             Command::Quarantine(node) => {
                 self.trust(node)?;
                 self.state.roster.quarantine(node);
+                self.order(Chore::Ban(node));
                 match self.state.is_up(node) {
                     true => self.become_health(node, suspect, Decision::Quarantined(node)),
                     false => self.decisions.push(Decision::Quarantined(node)),
+                }
+            }
+            Command::End(agent) => self.on_end(agent)?,
+            Command::Leave(node) => self.on_leave(node)?,
+            Command::Resign(node, life) => {
+                self.trust(node)?;
+                let member = self.state.members.get(&node);
+                require(member.is_some_and(|member| member.life == life && member.health != Health::Down))?;
+                self.become_health(node, Health::Down, Decision::Resigned(node));
+                self.drop_copies(node, false);
+            }
+            Command::Done(node, chore) => {
+                self.trust(node)?;
+                require(self.state.chores.remove(&chore))?;
+                self.decisions.push(Decision::Done(chore));
+                match chore {
+                    Chore::Drop(agent) => self.forget(agent),
+                    Chore::Ban(_) => {}
                 }
             }
         }
@@ -75,23 +97,25 @@ impl ClusterGroup {
 
     fn on_report(&mut self, node: NodeId, id: AgentId, fact: Fact) -> Result<(), Refusal> {
         self.trust(node)?;
-        let agent = self.state.agents.get_mut(&id).ok_or(Refusal::NoAgent(id))?;
-        let copy = agent.copy(node).ok_or(Refusal::Outdated)?;
+        let agent = self.state.agents.get(&id).ok_or(Refusal::NoAgent(id))?;
+        let (copy, mut moving) = (agent.copy(node).ok_or(Refusal::Outdated)?, agent.moving);
         let news = |done: &mut bool| require(!core::mem::replace(done, true));
-        match (fact, copy.role, &mut agent.moving) {
+        match (fact, copy.role, &mut moving) {
             (Fact::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => news(&mut moving.quiesced)?,
             (Fact::Serialized(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
                 news(&mut moving.serialized)?
             }
             (Fact::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => news(&mut moving.ready)?,
-            (Fact::Cleaned(index), Role::Leaving, _) if index == copy.index => {
-                agent.copies.retain(|(host, _)| *host != node)
-            }
+            (Fact::Cleaned(index), Role::Leaving, _) if index == copy.index => {}
             (Fact::Quiesced(_) | Fact::Serialized(_) | Fact::Ready(_) | Fact::Cleaned(_), ..) => {
                 return Err(Refusal::Outdated);
             }
         }
-        self.decide(id, Decision::Reported(node, id, fact));
+        self.decisions.push(Decision::Reported(node, id, fact));
+        self.edit(id, |agent| {
+            agent.moving = moving;
+            agent.copies.retain(|(host, _)| *host != node || copy.role != Role::Leaving);
+        });
         Ok(())
     }
 
@@ -105,8 +129,11 @@ impl ClusterGroup {
             {
                 return Err(Refusal::BadSpec);
             }
-            let namesake = state.names.get(&spec.name).and_then(|id| state.agents.get(id)).map(|agent| &agent.spec);
-            if namesake.or_else(|| batch.insert(&spec.name, spec)).is_some_and(|other| other != spec) {
+            let taken = match state.named(&spec.name).and_then(|id| state.agents.get(&id)) {
+                Some(namesake) => namesake.ended || namesake.spec != *spec,
+                None => batch.insert(&spec.name, spec).is_some_and(|other| other != spec),
+            };
+            if taken {
                 return Err(Refusal::NameTaken);
             }
         }
@@ -114,19 +141,68 @@ impl ClusterGroup {
             return Err(Refusal::TooManyAgents);
         }
         for spec in specs {
-            let id = AgentId(state.agents.len() as u64 + 1);
+            let id = AgentId(state.born.0 + 1);
             if *state.names.entry(spec.name.clone()).or_insert(id) == id {
-                let agent = Agent { spec, epoch: Epoch(0), copies: Vec::new(), moving: None, orphaned: state.index };
-                state.agents.insert(id, agent);
+                state.born = id;
+                state.agents.insert(id, Agent { spec, ..Agent::default() });
+                state.due.insert((Want::Holder, id));
             }
         }
         Ok(())
     }
 
+    /// A repeated command succeeds, also after the agent is forgotten.
+    fn on_end(&mut self, id: AgentId) -> Result<(), Refusal> {
+        match self.living(id) {
+            Ok(_) => self.decisions.push(Decision::Ended(id)),
+            Err(Refusal::Ended(_)) => return Ok(()),
+            Err(refusal) => return Err(refusal),
+        }
+        self.edit(id, |agent| {
+            (agent.ended, agent.moving) = (true, None);
+            agent.copies.iter_mut().for_each(|(_, copy)| copy.role = Role::Leaving);
+        });
+        Ok(())
+    }
+
+    /// The node's holders may have a lease, so they must move. `settle` begins their moves.
+    fn on_leave(&mut self, node: NodeId) -> Result<(), Refusal> {
+        let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
+        if admission.departure.is_some() {
+            return Ok(());
+        }
+        if self.state.voters().any(|voter| voter == node) {
+            return Err(Refusal::Votes(node));
+        }
+        self.state.roster.depart(node, Departure::Leaving);
+        self.decisions.push(Decision::Departed(node, Departure::Leaving));
+        if !self.rules.on(Rule::DrainFirst) {
+            self.drop_copies(node, false);
+        }
+        for id in self.state.hosted(node).collect::<Vec<_>>() {
+            self.edit(id, |agent| {
+                let spare = agent.copies.iter_mut().filter(|(host, copy)| *host == node && copy.role != Role::Holder);
+                spare.for_each(|(_, copy)| copy.role = Role::Leaving);
+            });
+        }
+        self.review(node);
+        Ok(())
+    }
+
+    pub(super) fn living(&self, id: AgentId) -> Result<&Agent, Refusal> {
+        let was_born = (AgentId(1)..=self.state.born).contains(&id);
+        let agent = self.state.agents.get(&id).filter(|agent| !agent.ended);
+        agent.ok_or(if was_born { Refusal::Ended(id) } else { Refusal::NoAgent(id) })
+    }
+
     /// Refuses a node whose statements do not count.
     fn trust(&self, node: NodeId) -> Result<(), Refusal> {
         let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
-        if admission.quarantined { Err(Refusal::Quarantined(node)) } else { Ok(()) }
+        match (admission.quarantined, admission.departure) {
+            (true, _) => Err(Refusal::Quarantined(node)),
+            (false, Some(Departure::Left)) => Err(Refusal::Left(node)),
+            (false, Some(Departure::Leaving) | None) => Ok(()),
+        }
     }
 
     fn suspicion(&self, node: NodeId) -> Option<LogIndex> {
@@ -143,15 +219,15 @@ impl ClusterGroup {
             member.since = self.state.index;
         }
         self.decisions.push(decision);
+        self.review(node);
     }
 
     /// The node's memory is gone, and with it the reservations.
     fn drop_copies(&mut self, node: NodeId, keep_holders: bool) {
-        for agent in self.state.agents.values_mut() {
-            if agent.holder() == Some(node) {
-                agent.orphaned = self.state.index;
-            }
-            agent.copies.retain(|(host, copy)| *host != node || keep_holders && copy.role == Role::Holder);
+        for id in self.state.hosted(node).collect::<Vec<_>>() {
+            self.edit(id, |agent| {
+                agent.copies.retain(|(host, copy)| *host != node || keep_holders && copy.role == Role::Holder)
+            });
         }
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Health, Mode, Move, Role, Spec};
 use crate::detector::Verdict;
-use crate::join::{Application, JoinRefusal};
+use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, Life};
@@ -42,6 +42,23 @@ pub enum Command {
     Abort(AgentId, Epoch),
     /// An operator shuts a node out for good.
     Quarantine(NodeId),
+    /// An operator ends an agent. Its copies and its history are deleted, and then its name is free.
+    End(AgentId),
+    /// An operator takes a node out for good. Its agents move away first, and it serves those that no node fits.
+    Leave(NodeId),
+    /// A node has ended this life and dropped its copies, because it cannot reach the data group.
+    Resign(NodeId, Life),
+    /// A voter has done a chore.
+    Done(NodeId, Chore),
+}
+
+/// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Chore {
+    /// This node is in quarantine.
+    Ban(NodeId),
+    /// This agent has ended, and its copies are gone.
+    Drop(AgentId),
 }
 
 /// A step of a move that only one node can know of.
@@ -96,6 +113,15 @@ pub enum Refusal {
     /// No node passes the filter.
     #[error("no other node fits the agent: add a node or free one")]
     NoTarget,
+    /// The node has a vote.
+    #[error("{0} votes, and a federation cannot change its voters: move its agents away and keep it")]
+    Votes(NodeId),
+    /// The node has left.
+    #[error("{0} has left the cluster: join the machine as a new node")]
+    Left(NodeId),
+    /// The agent has ended.
+    #[error("{0} has ended: spawn a new agent")]
+    Ended(AgentId),
 }
 
 /// Why a node got a copy.
@@ -112,7 +138,7 @@ pub enum Choice {
 /// Why a move was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AbortCause {
-    /// The target is suspect, down or restarted.
+    /// The target is suspect, down, restarted or leaving.
     TargetLost,
     /// The move took too long.
     Deadline,
@@ -156,6 +182,14 @@ pub enum Decision {
     Resumed(NodeId, AgentId, Epoch),
     /// The source of a move stays the holder, in this epoch.
     Aborted(AgentId, Epoch, AbortCause),
+    /// An agent has ended. Its nodes delete their copies.
+    Ended(AgentId),
+    /// The data group knows a decision. After [`Chore::Drop`] the cluster has forgotten the agent.
+    Done(Chore),
+    /// A node begins to leave, or has left.
+    Departed(NodeId, Departure),
+    /// A node is down by its own word, and its copies are gone.
+    Resigned(NodeId),
 }
 
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
@@ -175,6 +209,10 @@ pub struct View {
     pub peers: Vec<NodeId>,
     /// Its copies.
     pub assignments: Vec<Assignment>,
+    /// Whether it has left.
+    pub left: bool,
+    /// What it has to tell the data group.
+    pub chores: Vec<Chore>,
 }
 
 /// One copy that a node has to keep or delete.

@@ -4,15 +4,16 @@
 //! only after its holder has quiesced, is confirmed down, or has restarted.
 //!
 //! No coordinator drives a move. Each node reports the facts that it knows, and `settle` draws the consequences after
-//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, then `settle`.
+//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, `settle`, then `edit`.
 
 mod apply;
 mod command;
+mod edit;
 mod settle;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::entry::{Entry, EntryKind};
@@ -23,16 +24,18 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Span, Wall};
 use serde::{Deserialize, Serialize};
 
-pub use command::{AbortCause, Assignment, Choice, Command, Decision, Fact, Refusal, View};
+pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
 
-use crate::join::{Genesis, Roster};
+use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
-use crate::scheduler::Score;
+use crate::scheduler::{Board, Score};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, Kind, Life, Resources, Zone, decode, digest, encode};
 
-/// The most agents in a cluster. Each entry looks at all of them.
+/// The most agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
+/// The most chores in one view. Later views bring the rest.
+const MAX_CHORES: usize = 64;
 
 /// What an operator says about an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -124,11 +127,22 @@ impl Mode {
     }
 }
 
+/// Why an agent moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Reason {
+    /// An operator asked.
+    Operator,
+    /// Its node leaves.
+    Drain,
+}
+
 /// A move up to its fourth step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Move {
     /// How the agent moves.
     pub mode: Mode,
+    /// Why it moves.
+    pub reason: Reason,
     /// The log time of its abort.
     pub deadline: Wall,
     /// Step 1 is done.
@@ -140,7 +154,7 @@ pub struct Move {
 }
 
 /// What the log says about an agent.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Agent {
     /// What the operator asked for.
     pub spec: Spec,
@@ -150,8 +164,23 @@ pub struct Agent {
     pub copies: Vec<(NodeId, Reservation)>,
     /// The move under way.
     pub moving: Option<Move>,
-    /// The entry that created it or last took its holder.
-    orphaned: LogIndex,
+    /// Whether it has ended. It stays in the state until its copies and its history are deleted.
+    pub ended: bool,
+    /// Whether a decision has called it pending since it last had a holder.
+    told_pending: bool,
+}
+
+/// What an agent waits for, most urgent first. No standby may take the place that a holder needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+enum Want {
+    Holder,
+    /// A move away from a node that leaves.
+    Drain,
+    Standby,
+}
+
+impl Want {
+    const ALL: [Self; 3] = [Self::Holder, Self::Drain, Self::Standby];
 }
 
 impl Agent {
@@ -188,15 +217,39 @@ pub struct Cluster {
     pub agents: BTreeMap<AgentId, Agent>,
     /// Whether the last entry left placements to the next.
     pub backlog: bool,
+    /// The latest agent.
+    pub born: AgentId,
+    /// What the data group has yet to learn.
+    pub chores: BTreeSet<Chore>,
     names: BTreeMap<String, AgentId>,
     topology: Option<Topology>,
+    /// Each copy, by its node. This index and the next three spare an entry the look at all agents.
+    hosted: BTreeSet<(NodeId, AgentId)>,
+    /// The agents that move.
+    moving: BTreeSet<AgentId>,
+    /// What the scheduler has to try.
+    due: BTreeSet<(Want, AgentId)>,
+    /// What it has tried in vain. It tries again when a node comes up or gets room.
+    waiting: BTreeSet<(Want, AgentId)>,
 }
 
 impl Cluster {
     /// The topology in force.
     #[must_use]
     pub fn topology(&self) -> Topology {
-        self.topology.unwrap_or(Topology::for_size(self.roster.members().len()))
+        let present = self.roster.members().values().filter(|member| member.departure != Some(Departure::Left));
+        self.topology.unwrap_or_else(|| Topology::for_size(present.count()))
+    }
+
+    /// The agent of this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<AgentId> {
+        self.names.get(name).copied()
+    }
+
+    /// The agents that have a copy on a node.
+    pub fn hosted(&self, node: NodeId) -> impl Iterator<Item = AgentId> {
+        self.hosted.range((node, AgentId(0))..=(node, AgentId(u64::MAX))).map(|(_, agent)| *agent)
     }
 
     /// Whether a node is up and not suspect.
@@ -212,27 +265,24 @@ impl Cluster {
         let living = self.members.iter().filter(|(_, member)| member.health != Health::Down);
         let living = living.filter_map(|(id, _)| Some((*id, admitted.get(id)?.applicant.profile)));
         let links = topology.links(node, living.collect());
-        let assignments = self.agents.iter().filter_map(|(id, agent)| {
+        let assignments = self.hosted(node).filter_map(|id| {
+            let agent = self.agents.get(&id)?;
             let Reservation { role, index: reservation, .. } = agent.copy(node)?;
             let (program, holder) = (agent.spec.program.clone(), agent.holder());
-            Some(Assignment {
-                agent: *id,
-                program,
-                role,
-                reservation,
-                epoch: agent.epoch,
-                holder,
-                moving: agent.moving,
-            })
+            Some(Assignment { agent: id, program, role, reservation, epoch: agent.epoch, holder, moving: agent.moving })
         });
+        let admission = admitted.get(&node)?;
+        let does_chores = admission.applicant.profile.kind == Kind::Voter && !admission.quarantined;
         Some(View {
             life: member.life,
             health: member.health,
-            quarantined: admitted.get(&node)?.quarantined,
+            quarantined: admission.quarantined,
             topology,
             watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
             peers: links.peers,
             assignments: assignments.collect(),
+            left: admission.departure == Some(Departure::Left),
+            chores: self.chores.iter().copied().take(if does_chores { MAX_CHORES } else { 0 }).collect(),
         })
     }
 }
@@ -243,6 +293,8 @@ pub struct ClusterGroup {
     rules: Rules,
     explains: bool,
     state: Cluster,
+    /// It always equals [`Cluster::board`], which takes a look at all agents.
+    board: Board,
     decisions: Vec<Decision>,
 }
 
@@ -259,8 +311,14 @@ impl ClusterGroup {
             backlog: false,
             names: BTreeMap::new(),
             topology: genesis.topology,
+            born: AgentId(0),
+            chores: BTreeSet::new(),
+            hosted: BTreeSet::new(),
+            moving: BTreeSet::new(),
+            due: BTreeSet::new(),
+            waiting: BTreeSet::new(),
         };
-        Self { rules, explains: false, state, decisions: Vec::new() }
+        Self { rules, explains: false, board: state.board(rules), state, decisions: Vec::new() }
     }
 
     /// Makes each placement judge every node, for its [`Decision`]. The state stays the same.
@@ -316,11 +374,12 @@ impl Machine for ClusterGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.state = decode(&snapshot.data).ok_or(NotAState)?;
+        self.board = self.state.board(self.rules);
         Ok(())
     }
 
     fn next_expiry(&self) -> Option<Wall> {
-        let deadlines = self.state.agents.values().filter_map(|agent| Some(agent.moving?.deadline));
+        let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
         deadlines.chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
     }
 }

@@ -10,12 +10,17 @@ use crate::types::Profile;
 
 const FIRST: AgentId = AgentId(1);
 
-/// Three nodes that are up, each with room for `room` agents.
+/// Three nodes that are up, each with room for `room` agents. n3 votes.
 fn group(room: u32) -> ClusterGroup {
     let capacity = Resources { cpu_milli: room, memory_mib: room };
-    let profile = Profile { zone: Zone(1), kind: Kind::Voter, capacity };
-    let founder =
-        |node| Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL };
+    let profile =
+        |node| Profile { zone: Zone(1), kind: if node == 3 { Kind::Voter } else { Kind::Observer }, capacity };
+    let founder = |node| Applicant {
+        node: NodeId(node),
+        key: PublicKey([0; 32]),
+        profile: profile(node),
+        permissions: Permissions::ALL,
+    };
     let genesis = Genesis { nonce: 1, founders: [1, 2, 3].map(founder).into(), topology: None };
     let mut group = ClusterGroup::new(&genesis, Rules::default());
     (1..=3).for_each(|node| run(&mut group, Command::Up(NodeId(node), Life::default())).unwrap());
@@ -95,4 +100,48 @@ fn a_confirmation_of_an_earlier_suspicion_is_outdated() {
         run(&mut group, Command::Quarantine(NodeId(1))).unwrap();
         assert_eq!(run(&mut group, Command::Confirm(NodeId(1), LogIndex(1))), answer);
     }
+}
+
+#[test]
+fn an_ended_agent_frees_its_room_and_then_its_name_but_never_its_number() {
+    let mut group = group(1);
+    assert_eq!(run(&mut group, Command::End(FIRST)), Err(Refusal::NoAgent(FIRST)));
+    run(&mut group, Command::Spawn(["a", "b", "c", "d"].map(spec).into())).unwrap();
+    let reservation = group.state.index;
+    run(&mut group, Command::End(FIRST)).unwrap();
+    assert_eq!(run(&mut group, migrate(1, 2)), Err(Refusal::Ended(FIRST)));
+    run(&mut group, Command::Report(NodeId(1), FIRST, Fact::Cleaned(reservation))).unwrap();
+    assert_eq!(group.state.agents[&AgentId(4)].holder(), Some(NodeId(1)));
+    assert_eq!(run(&mut group, Command::Spawn(vec![spec("a")])), Err(Refusal::NameTaken));
+    for command in [Command::Done(NodeId(3), Chore::Drop(FIRST)), Command::Spawn(vec![spec("a")]), Command::End(FIRST)]
+    {
+        run(&mut group, command).unwrap();
+    }
+    assert_eq!((group.state.named("a"), group.state.agents.len()), (Some(AgentId(5)), 4));
+}
+
+#[test]
+fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_cannot_leave() {
+    let (mut group, node) = (group(1), NodeId(1));
+    assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(Refusal::Votes(NodeId(3))));
+    run(&mut group, Command::Spawn(vec![Spec { replicas: 3, ..spec("a") }])).unwrap();
+    let reservation = group.state.index;
+    run(&mut group, Command::Leave(node)).unwrap();
+    // No other node fits, so a standby is the target.
+    for (reporter, fact) in [(2, Fact::Ready(Epoch(1))), (1, Fact::Quiesced(Epoch(1))), (1, Fact::Cleaned(reservation))]
+    {
+        assert_eq!(group.state.roster.departure(node), Some(Departure::Leaving));
+        run(&mut group, Command::Report(NodeId(reporter), FIRST, fact)).unwrap();
+    }
+    assert_eq!(group.state.agents[&FIRST].holder(), Some(NodeId(2)));
+    assert_eq!(run(&mut group, Command::Up(node, Life { deaths: 1, ..Life::default() })), Err(Refusal::Left(node)));
+    assert_eq!(run(&mut group, Command::Leave(node)), Ok(()));
+}
+
+#[test]
+fn agents_that_no_node_fits_cost_no_work_until_a_node_gets_room() {
+    let mut group = group(0);
+    run(&mut group, Command::Spawn((0..1_500).map(spec).collect())).unwrap();
+    run(&mut group, None).unwrap_err();
+    assert_eq!((group.state.due.len(), group.state.waiting.len(), group.next_expiry()), (0, 1_500, None));
 }

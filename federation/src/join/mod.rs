@@ -177,6 +177,18 @@ pub enum JoinRefusal {
     /// The cluster has [`MAX_NODES`].
     #[error("the cluster has its {MAX_NODES} nodes: found another cluster")]
     Full,
+    /// Its issuer has left.
+    #[error("the token's issuer {0} has left the cluster: ask another member for a token")]
+    IssuerLeft(NodeId),
+}
+
+/// How far a member has come on its way out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Departure {
+    /// It gets no new copies, and its agents move away.
+    Leaving,
+    /// It has no copies. Its statements and its unused tokens are void.
+    Left,
 }
 
 /// A member's admission.
@@ -188,6 +200,14 @@ pub struct Admission {
     pub token: Option<PublicKey>,
     /// Whether its statements and its unused tokens are void.
     pub quarantined: bool,
+    /// Whether it leaves. The roster keeps a node that has left, so that its number and its token stay used.
+    pub departure: Option<Departure>,
+}
+
+impl Admission {
+    fn new(applicant: Applicant, token: Option<PublicKey>) -> Self {
+        Self { applicant, token, quarantined: false, departure: None }
+    }
 }
 
 /// The members of a cluster.
@@ -201,8 +221,7 @@ impl Roster {
     /// The founders.
     #[must_use]
     pub fn new(genesis: &Genesis) -> Self {
-        let admit =
-            |founder: &Applicant| (founder.node, Admission { applicant: *founder, token: None, quarantined: false });
+        let admit = |founder: &Applicant| (founder.node, Admission::new(*founder, None));
         Self { cluster: genesis.id(), members: genesis.founders.iter().map(admit).collect() }
     }
 
@@ -240,7 +259,7 @@ impl Roster {
         } else if self.members.len() >= MAX_NODES {
             JoinRefusal::Full
         } else {
-            self.members.insert(applicant.node, Admission { applicant, token: Some(token.key), quarantined: false });
+            self.members.insert(applicant.node, Admission::new(applicant, Some(token.key)));
             return Ok(());
         })
     }
@@ -250,6 +269,16 @@ impl Roster {
         if let Some(member) = self.members.get_mut(&node) {
             member.quarantined = true;
         }
+    }
+
+    /// Whether a member leaves or has left.
+    #[must_use]
+    pub fn departure(&self, node: NodeId) -> Option<Departure> {
+        self.members.get(&node)?.departure
+    }
+
+    pub(crate) fn depart(&mut self, node: NodeId, departure: Departure) {
+        self.members.entry(node).and_modify(|member| member.departure = Some(departure));
     }
 
     fn check_issuer(&self, token: &Token) -> Result<(), JoinRefusal> {
@@ -263,6 +292,9 @@ impl Roster {
         }
         if issuer.quarantined {
             return Err(JoinRefusal::IssuerQuarantined(grant.issuer));
+        }
+        if issuer.departure == Some(Departure::Left) {
+            return Err(JoinRefusal::IssuerLeft(grant.issuer));
         }
         if !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
             return Err(JoinRefusal::IssuerNotEntitled(grant.issuer));

@@ -119,3 +119,10 @@ fn quarantine_voids_the_tokens_of_a_member() {
     let answer = roster.admit(&token(grant()).redeem(SECRET, applicant(9, HOST)), NOW, Rules::default());
     assert_eq!(answer, Err(JoinRefusal::IssuerQuarantined(NodeId(1))));
 }
+
+#[test]
+fn the_tokens_of_a_node_that_has_left_are_void() {
+    let (mut roster, application) = (Roster::new(&genesis(1)), token(grant()).redeem(SECRET, applicant(4, HOST)));
+    roster.depart(NodeId(1), Departure::Left);
+    assert_eq!(roster.admit(&application, NOW, Rules::default()), Err(JoinRefusal::IssuerLeft(NodeId(1))));
+}

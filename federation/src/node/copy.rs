@@ -163,14 +163,14 @@ impl AgentCopy {
             (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
                 self.on_recorded(receipt, &request, &change, cx)
             }
-            (Outcome::TooManyClients, Awaited::Record(request, _)) => reply(&request, Reply::Overloaded, cx),
+            (Outcome::Expired(seq), Awaited::Record(request, _)) => reply(&request, Reply::Expired(seq), cx),
             (Outcome::Fenced, _) => {
                 self.progress.fenced = true;
                 cx.out.push(Effect::Note(Event::Fenced(self.assignment.agent, self.assignment.epoch)));
             }
             (Outcome::Diverged, _) => (self.memory, self.progress.loaded) = (Some(Default::default()), false),
             (
-                Outcome::Done | Outcome::Recorded(_) | Outcome::TooManyClients | Outcome::Outdated | Outcome::Malformed,
+                Outcome::Done | Outcome::Recorded(_) | Outcome::Expired(_) | Outcome::Outdated | Outcome::Malformed,
                 _,
             ) => {}
         }
@@ -264,8 +264,16 @@ impl AgentCopy {
             reply(&request, Reply::Answered { answer: answer.clone(), seq, epoch, stale: false }, cx);
         }
         let (client, number, before) = (request.client, request.number, state.digest());
-        let record =
-            Record { seq, before, client, number, request: request.bytes.clone(), change: change.clone(), answer };
+        let record = Record {
+            seq,
+            before,
+            client,
+            number,
+            seen: request.seen,
+            request: request.bytes.clone(),
+            change: change.clone(),
+            answer,
+        };
         self.command(Operation::Append(record), Awaited::Record(request, change), cx);
     }
 

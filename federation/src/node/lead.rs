@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Span};
 
 use super::link::Topic;
-use super::{Effect, Message, Node};
+use super::{Effect, Message, Node, Standing};
 use crate::cluster::{Cluster, Command, Health};
 use crate::detector::Cause;
 use crate::rules::Rule;
@@ -61,6 +61,12 @@ impl Node {
             |node: &NodeId| cluster.members.get(node).is_some_and(|it| matches!(it.health, Health::Suspect(..)));
         leadership.waits.retain(|node, (_, end)| now.mono < *end || suspect(node));
 
+        // A leader that is down itself gets neither views nor rumours, so it watches all nodes.
+        if matches!(self.standing, Standing::Stranded | Standing::Refused) {
+            let up = cluster.members.iter().filter(|(_, member)| member.health == Health::Up);
+            let watched: Vec<_> = up.map(|(node, member)| (*node, member.since)).collect();
+            self.detector.watch(now.mono, &watched, &watched.iter().map(|(node, _)| *node).collect::<Vec<_>>());
+        }
         // While the group had no leader, no node could renew its lease.
         let leases_were_given = now.mono - leadership.since >= Span(timing.lease.0.saturating_mul(2));
         for verdict in self.detector.verdicts().chain(self.rumours.verdicts()) {

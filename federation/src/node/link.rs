@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::message::START_MASK;
 use super::{Ask, Effect, Group};
+use crate::cluster::Chore;
 use crate::types::{AgentId, encode};
 
 /// After this long without an answer the question goes to the next voter.
@@ -27,8 +28,16 @@ pub(super) enum Topic {
     Report(AgentId),
     /// The leader's `Suspect` or `Confirm`.
     Health(NodeId),
-    /// An agent's history. Only this topic goes to the data group.
+    /// The node's own `Resign`.
+    Resign,
+    /// The report of a chore.
+    Done(Chore),
+    /// An agent's history.
     History(AgentId),
+    /// A chore.
+    Chore(Chore),
+    /// An empty read that shows whether the data group answers.
+    Reach,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +74,15 @@ impl Link {
 
     pub(super) fn is_open(&self, topic: Topic) -> bool {
         self.open.contains_key(&topic)
+    }
+
+    /// When it first sent the oldest open question to the data group.
+    pub(super) fn awaits_data_since(&self) -> Option<Mono> {
+        self.open
+            .values()
+            .filter(|question| question.ask.group == Group::Data)
+            .map(|question| question.first_sent)
+            .min()
     }
 
     /// Gives up the questions of these topics. A command among them may still be applied.
@@ -123,7 +141,11 @@ impl Link {
     }
 
     fn ask(&mut self, now: Mono, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
-        let group = if matches!(topic, Topic::History(_)) { Group::Data } else { Group::Cluster };
+        let group = if matches!(topic, Topic::History(_) | Topic::Chore(_) | Topic::Reach) {
+            Group::Data
+        } else {
+            Group::Cluster
+        };
         self.asked += 1;
         let ask = Ask { group, start: self.start, number: RequestNumber(self.asked), read, bytes };
         let to = self.groups[group as usize].guess;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::agent::Answer;
 use crate::cluster::Refusal;
 use crate::detector::{Probe, Verdict};
-use crate::types::{AgentId, Epoch, Seq};
+use crate::types::{AgentId, Epoch, Seq, sender};
 
 /// One of the two consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -70,13 +70,17 @@ pub enum Message {
         /// The answer.
         outcome: Outcome,
     },
+    /// The sender gets no answer from the data group. Does the receiver?
+    TryData,
+    /// The data group has answered the sender.
+    DataAnswers,
 }
 
 impl Message {
     /// Turns a protocol's answer to [`Ask::input`] into a message and its receiver.
     #[must_use]
     pub fn told(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
-        (NodeId((client.0 >> 20) as u32), Self::Told { start: (client.0 & START_MASK) as u32, number, outcome })
+        (sender(client), Self::Told { start: (client.0 & START_MASK) as u32, number, outcome })
     }
 }
 
@@ -89,6 +93,9 @@ pub struct Request {
     pub client: ClientId,
     /// It rises with each new request of the client.
     pub number: RequestNumber,
+    /// The latest record that any reply had named to the client before it first sent this request. It never falls. A
+    /// new client takes it from a read. `Seq(0)` is always safe, but is refused once a session has expired.
+    pub seen: Seq,
     /// Whether the host answers from memory and discards any change.
     pub read: bool,
     /// Bytes for the program.
@@ -111,10 +118,13 @@ pub enum Reply {
     },
     /// This node does not serve the agent. It names the holder if it knows one.
     Elsewhere(Option<NodeId>),
-    /// Too many requests wait, or the agent has too many clients.
+    /// Too many requests wait.
     Overloaded,
     /// The request is longer than [`MAX_MESSAGE_BYTES`](crate::agent::MAX_MESSAGE_BYTES).
     TooLarge,
+    /// The request may have run in a session that has expired, and it will not run now. The client's next request has
+    /// seen this record.
+    Expired(Seq),
 }
 
 /// The six steps of a move. A live move does the first after the third.
@@ -157,6 +167,8 @@ pub enum Event {
     Serving(AgentId, Epoch, Seq),
     /// The data group refused this epoch.
     Fenced(AgentId, Epoch),
+    /// It dropped its copies, because the data group answers others and not this node.
+    Stranded,
 }
 
 /// An action for the program that runs a node.

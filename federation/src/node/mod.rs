@@ -13,6 +13,7 @@ mod copy;
 mod lead;
 mod link;
 mod message;
+mod reach;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use crate::types::{AgentId, Life, decode};
 use copy::{AgentCopy, Context};
 use lead::Leadership;
 use link::{Link, Topic};
+use reach::Reach;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
@@ -57,6 +59,8 @@ enum Standing {
     Joining,
     Starting,
     Started,
+    /// It has resigned, and waits for an answer of the data group.
+    Stranded,
     Refused,
 }
 
@@ -80,6 +84,7 @@ pub struct Node {
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
+    reach: Reach,
 }
 
 impl Node {
@@ -100,6 +105,7 @@ impl Node {
             rumours: Rumours::default(),
             gossip_peers: Vec::new(),
             leadership: None,
+            reach: Reach::default(),
             config,
         }
     }
@@ -133,6 +139,7 @@ impl Node {
         self.was_leased = now < self.lease_end;
         self.link.tick(now, out);
         self.detect(now, out);
+        self.check_reach(now, out);
         self.renew(now, out);
         let (copies, mut cx) = self.context(now, out);
         copies.values_mut().for_each(|copy| copy.tick(&mut cx));
@@ -150,6 +157,8 @@ impl Node {
                 out.extend(news.map(|verdict| Effect::Note(Event::Heard(verdict))));
             }
             Message::Hint => self.renew_now(now, out),
+            Message::TryData => self.on_try_data(now, from, out),
+            Message::DataAnswers => self.on_data_answers(now),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
                 let refuse = |reply| Effect::Reply(request.client, request.number, reply);
@@ -172,7 +181,9 @@ impl Node {
                     let (copies, mut cx) = self.context(now, out);
                     copies.entry(agent).and_modify(|copy| copy.on_answer(&answer, &mut cx));
                 }
-                Some((Topic::Report(_) | Topic::Health(_), ..)) | None => {}
+                Some((Topic::Chore(chore), _, answer)) => self.on_chore(now, chore, &answer, out),
+                Some((Topic::Reach, ..)) => self.on_reached(now, out),
+                Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Done(_), ..)) | None => {}
             },
         }
     }
@@ -214,7 +225,7 @@ impl Node {
                 self.link.command(now, topic, &Command::Up(self.config.id, self.life), out)
             }
             (Standing::Started, _) => self.link.read(now, topic, &self.config.id, out),
-            (Standing::Refused, _) => {}
+            (Standing::Stranded | Standing::Refused, _) => {}
         }
     }
 
@@ -226,14 +237,20 @@ impl Node {
                 out.push(Effect::Note(Event::Refused(refusal)));
                 Standing::Refused
             }
-            (Standing::Started | Standing::Refused, _) | (_, None) => return,
+            (Standing::Started | Standing::Stranded | Standing::Refused, _) | (_, None) => return,
         };
         self.renew_now(now, out);
     }
 
     fn on_view(&mut self, now: Mono, sent: Mono, view: View, out: &mut Vec<Effect>) {
+        if view.left {
+            out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
+            self.detector.watch(now, &[], &[]);
+            return self.become_new_life(now, Standing::Refused);
+        }
         if view.life != self.life || view.health == Health::Down {
-            return self.become_new_life(now, out);
+            out.push(Effect::Note(Event::FoundDead));
+            return self.become_new_life(now, Standing::Starting);
         }
         match view.health {
             // The answer may be old. The leader can rely only on the read coming after its sending.
@@ -247,6 +264,7 @@ impl Node {
         self.was_leased = now < self.lease_end;
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
+        self.do_chores(now, &view.chores, out);
 
         let (copies, mut cx) = self.context(now, out);
         let mut former = core::mem::take(copies);
@@ -261,13 +279,12 @@ impl Node {
         );
     }
 
-    /// The node was confirmed down. Its reservations are gone, so it starts empty.
-    fn become_new_life(&mut self, now: Mono, out: &mut Vec<Effect>) {
-        out.push(Effect::Note(Event::FoundDead));
+    /// The node is down. Its reservations are gone, so it starts empty.
+    fn become_new_life(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_)));
         self.life.deaths = self.life.deaths.saturating_add(1);
-        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (Standing::Starting, now, false, now);
+        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }
 
     fn context<'a>(

@@ -2,7 +2,7 @@
 //!
 //! The scheduler is a pure function in integers, so each replica of the cluster group computes the same answer.
 //!
-//! 1. Filter: the node is up, may host, is of an allowed kind, has no copy of the agent yet, and has room.
+//! 1. Filter: the node is up, stays, may host, is of an allowed kind, has no copy of the agent yet, and has room.
 //! 2. Keep the nodes whose zone has the fewest copies of the agent.
 //! 3. Take the highest [`Score`]. The lowest node number breaks a tie.
 //!
@@ -42,9 +42,15 @@ pub struct Candidate {
     pub up: bool,
     /// Whether it has the permission to host.
     pub hosts: bool,
+    /// Whether it leaves the cluster.
+    pub leaves: bool,
 }
 
 impl Candidate {
+    fn usable(&self) -> bool {
+        self.up && self.hosts && !self.leaves
+    }
+
     fn load(&self) -> u32 {
         let share = |free: u32, of: u32| (LOAD * u64::from(free.min(of))).checked_div(u64::from(of)).unwrap_or(0);
         let (free, all) = (self.free, self.profile.capacity);
@@ -89,6 +95,9 @@ pub enum Filtered {
     /// One resource is short.
     #[error("has no room")]
     Full,
+    /// It leaves the cluster.
+    #[error("is leaving")]
+    Leaving,
 }
 
 /// The merits of a node that passed the filter.
@@ -137,15 +146,27 @@ type EmptiestFirst = BTreeSet<(Reverse<u32>, NodeId)>;
 impl Board {
     /// A board of these nodes.
     pub fn new(nodes: impl IntoIterator<Item = (NodeId, Candidate)>, rules: Rules) -> Self {
-        let mut board = Self { rules, nodes: nodes.into_iter().collect(), by_load: BTreeMap::new() };
-        for (id, node) in board.nodes.iter().filter(|(_, node)| node.up && node.hosts) {
-            board
-                .by_load
-                .entry((node.profile.zone, node.profile.kind))
-                .or_default()
-                .insert((Reverse(node.load()), *id));
-        }
+        let mut board = Self { rules, nodes: BTreeMap::new(), by_load: BTreeMap::new() };
+        nodes.into_iter().for_each(|(id, node)| board.set(id, node));
         board
+    }
+
+    /// One node.
+    #[must_use]
+    pub fn get(&self, id: NodeId) -> Option<Candidate> {
+        self.nodes.get(&id).copied()
+    }
+
+    /// Adds a node, or replaces it.
+    pub fn set(&mut self, id: NodeId, node: Candidate) {
+        if let Some(old) = self.nodes.insert(id, node)
+            && let Some(nodes) = self.by_load.get_mut(&(old.profile.zone, old.profile.kind))
+        {
+            nodes.remove(&(Reverse(old.load()), id));
+        }
+        if node.usable() {
+            self.by_load.entry((node.profile.zone, node.profile.kind)).or_default().insert((Reverse(node.load()), id));
+        }
     }
 
     /// Judges one node.
@@ -154,6 +175,9 @@ impl Board {
     /// The first filter that the node fails.
     pub fn judge(&self, id: NodeId, demand: &Demand) -> Result<Score, Filtered> {
         let node = self.nodes.get(&id).filter(|node| node.up).ok_or(Filtered::NotUp)?;
+        if node.leaves {
+            return Err(Filtered::Leaving);
+        }
         if !node.hosts {
             return Err(Filtered::NoPermission);
         }
@@ -204,13 +228,15 @@ impl Board {
 
     /// Takes `need` from a node's free capacity.
     pub fn reserve(&mut self, id: NodeId, need: Resources) {
-        let Some(node) = self.nodes.get_mut(&id) else { return };
-        let before = (Reverse(node.load()), id);
-        node.free = node.free.less(need);
-        if let Some(nodes) = self.by_load.get_mut(&(node.profile.zone, node.profile.kind))
-            && nodes.remove(&before)
-        {
-            nodes.insert((Reverse(node.load()), id));
+        if let Some(node) = self.get(id) {
+            self.set(id, Candidate { free: node.free.less(need), ..node });
+        }
+    }
+
+    /// Gives `need` back to a node.
+    pub fn release(&mut self, id: NodeId, need: Resources) {
+        if let Some(node) = self.get(id) {
+            self.set(id, Candidate { free: node.free.more(need), ..node });
         }
     }
 

@@ -10,7 +10,7 @@ fn room(amount: u32) -> Resources {
 
 fn node(zone: u32, free: u32) -> Candidate {
     let profile = Profile { zone: Zone(zone), kind: Kind::Observer, capacity: room(100) };
-    Candidate { profile, free: room(free), up: true, hosts: true }
+    Candidate { profile, free: room(free), up: true, hosts: true, leaves: false }
 }
 
 fn board(nodes: &[Candidate]) -> Board {
@@ -67,7 +67,13 @@ fn the_index_chooses_the_node_that_the_explanation_ranks_first() {
         let mut nodes = [node(0, 0); 12];
         for node in &mut nodes {
             let profile = Profile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: room(40 * draw(4)) };
-            *node = Candidate { profile, free: profile.capacity, up: draw(8) > 0, hosts: draw(8) > 0 };
+            *node = Candidate {
+                profile,
+                free: profile.capacity,
+                up: draw(8) > 0,
+                hosts: draw(8) > 0,
+                leaves: draw(16) == 0,
+            };
         }
         let mut board = board(&nodes);
         for _ in 0..30 {

@@ -13,7 +13,7 @@ use crate::agent::{Answer, Runtime, State};
 use crate::cluster::{Agent, Cluster, Health, Role};
 use crate::data::{Command, DataGroup, Load, Operation, Record};
 use crate::node::{Group, Node, Reply, Request};
-use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest};
+use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
 
 /// The program of every simulated agent.
 pub(super) const PROGRAM: &str = "counter";
@@ -55,7 +55,7 @@ pub enum Invariant {
     #[error("each member is a founder or was invited")]
     Invited,
     /// No agent is lost.
-    #[error("no agent is pending while a node fits")]
+    #[error("no agent waits for a node while one fits")]
     Placed,
     /// The cluster recovers.
     #[error("after the faults clients are answered, moves end, and the log knows which nodes live")]
@@ -66,6 +66,12 @@ pub enum Invariant {
     /// The core's own checks.
     #[error("no Raft node stops itself")]
     RaftRuns,
+    /// An ended agent takes no room.
+    #[error("the data group keeps nothing of an agent that the cluster has forgotten")]
+    Dropped,
+    /// A node in quarantine changes no history.
+    #[error("the data group takes no command of a node that it knows to be in quarantine")]
+    Banned,
 }
 
 /// One agent's accepted records.
@@ -77,6 +83,7 @@ struct Model {
     done: BTreeSet<(ClientId, RequestNumber)>,
     /// The latest record that a client has seen.
     seen: Seq,
+    dropped: bool,
 }
 
 impl Model {
@@ -105,6 +112,7 @@ pub(super) struct Checker {
     digests: [Vec<Digest>; 2],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
     models: BTreeMap<AgentId, Model>,
+    banned: BTreeSet<NodeId>,
     /// Each request, with the latest record that any client had seen when it began.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
@@ -112,8 +120,8 @@ pub(super) struct Checker {
 impl Checker {
     pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
-        let (owners, models, requests) = Default::default();
-        Self { runtime, cluster, invited, broken: None, digests: Default::default(), owners, models, requests }
+        let (owners, models, banned, requests) = Default::default();
+        Self { runtime, cluster, invited, broken: None, digests: Default::default(), owners, models, banned, requests }
     }
 
     pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
@@ -140,6 +148,10 @@ impl Checker {
         let before = core::mem::replace(&mut self.cluster, cluster.clone());
         let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
         self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
+        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id)) {
+            let dropped = self.models.get(id).is_some_and(|model| model.dropped);
+            self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
+        }
         let free = self.check_capacity(cluster);
         for (id, agent) in &cluster.agents {
             let earlier = before.agents.get(id);
@@ -159,13 +171,25 @@ impl Checker {
 
     /// A replica of the data group has applied an entry.
     pub fn data_applied(&mut self, entry: &Entry, group: &DataGroup) {
-        if !self.is_first(Group::Data, entry.index, group.digest()) {
+        let (node, digest) = (sender(entry.client), group.digest());
+        let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
+        if !self.is_first(Group::Data, entry.index, digest) {
             return;
+        }
+        if self.banned.contains(&node) {
+            return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }
         let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
         let model = self.models.entry(agent).or_default();
         let mut state = model.state(model.last()).unwrap_or_default();
         match operation {
+            Operation::Ban(node) => self.banned.extend([node]),
+            _ if model.dropped || operation == Operation::Drop => {
+                model.dropped = true;
+                let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
+                self.require(ended, Invariant::Loadable, || format!("{agent} is dropped, and has not ended"));
+                self.require(!group.holds(agent), Invariant::Dropped, || format!("{agent} has a history again"));
+            }
             Operation::Append(_) if group.seq(agent) == model.last() => {}
             Operation::Append(record) => {
                 let (seq, client, number) = (record.seq, record.client, record.number);
@@ -183,7 +207,7 @@ impl Checker {
                     format!("{seq} of {agent} in {epoch} does not continue the history")
                 });
             }
-            Operation::Acquire | Operation::Checkpoint { .. } => {
+            Operation::Acquire | Operation::Checkpoint { .. } | Operation::Drop => {
                 let loaded = group.load(Load { agent, after: Seq(0) });
                 let mut rebuilt = loaded.checkpoint.unwrap_or_default();
                 loaded.changes.iter().for_each(|change| rebuilt.apply(change));
@@ -296,14 +320,23 @@ impl Checker {
         let fitting = free.iter().filter(|(node, free)| {
             let allowed = applicant(**node)
                 .is_some_and(|it| it.permissions.host && agent.spec.kind.is_none_or(|kind| kind == it.profile.kind));
-            allowed && cluster.is_up(**node) && free.covers(agent.spec.need) && agent.copy(**node).is_none()
+            allowed
+                && cluster.roster.departure(**node).is_none()
+                && cluster.is_up(**node)
+                && free.covers(agent.spec.need)
+                && agent.copy(**node).is_none()
         });
         let mut fitting = fitting.map(|(node, _)| *node);
-        if agent.holder().is_none()
+        let lacks_copy = agent.holder().is_none_or(|holder| {
+            let stuck = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
+            stuck || agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into()
+        });
+        if lacks_copy
+            && !agent.ended
             && !cluster.backlog
             && let Some(node) = fitting.clone().next()
         {
-            self.require(false, Invariant::Placed, || format!("{id} is pending, and {node} has room"));
+            self.require(false, Invariant::Placed, || format!("{id} waits for a node, and {node} has room"));
         }
         let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
         let mut new =

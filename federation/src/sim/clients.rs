@@ -9,7 +9,7 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
 use super::machine::Packet;
 use super::world::{Due, OUTSIDE, World};
 use crate::node::{Message, Reply, Request};
-use crate::types::{AgentId, Resources};
+use crate::types::{AgentId, Resources, Seq};
 
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
@@ -23,6 +23,8 @@ pub(super) struct Client {
     pub served: Option<Time>,
     reads_ppm: u32,
     number: RequestNumber,
+    /// The latest record that a reply has named.
+    seen: Seq,
     open: Option<(Request, Time)>,
     host: NodeId,
     /// The host that the last reply named.
@@ -40,6 +42,7 @@ impl World<'_> {
                 served: None,
                 reads_ppm,
                 number,
+                seen: Seq(0),
                 open: None,
                 host,
                 hint: None,
@@ -64,7 +67,14 @@ impl World<'_> {
             let read = self.rng.chance_ppm(client.reads_ppm);
             let bytes =
                 if read { Bytes::new() } else { Bytes::copy_from_slice(&(1 + self.rng.below(9)).to_le_bytes()) };
-            let request = Request { agent: client.agent, client: client.id, number: client.number, read, bytes };
+            let request = Request {
+                agent: client.agent,
+                client: client.id,
+                number: client.number,
+                seen: client.seen,
+                read,
+                bytes,
+            };
             self.observer.borrow_mut().checker.invoked(&request);
             (request, self.now)
         });
@@ -83,6 +93,7 @@ impl World<'_> {
         let wait = match reply {
             Reply::Answered { seq, stale: false, .. } => {
                 client.served = client.open.take().map(|(_, began)| began);
+                client.seen = client.seen.max(*seq);
                 self.observer.borrow_mut().checker.completed((id, number), *seq);
                 self.coverage.answers += 1;
                 self.rng.span(THINKING)
@@ -94,6 +105,11 @@ impl World<'_> {
             Reply::Elsewhere(holder) => {
                 // Hosts with old views may name each other, so a client sometimes ignores the hint.
                 client.hint = holder.filter(|_| self.rng.below(4) > 0);
+                AFTER_REFUSAL
+            }
+            Reply::Expired(seq) => {
+                (client.open, client.seen) = (None, client.seen.max(*seq));
+                self.coverage.expired += 1;
                 AFTER_REFUSAL
             }
             Reply::Overloaded | Reply::TooLarge => AFTER_REFUSAL,

@@ -6,6 +6,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::named::{self, SOURCE, TARGET, agent, room};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
+use crate::data::MAX_SESSIONS;
 use crate::node::Step;
 use crate::topology::Topology;
 use crate::types::{AgentId, Zone};
@@ -51,15 +52,23 @@ impl Dice {
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
-        match self.number(1, 40) {
+        match self.number(1, 45) {
             1..=6 => Action::Crash(node, self.length()),
             7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
             24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
             26..=36 => Action::Migrate(agent, self.one_in(3).then_some(node), self.pick([Mode::Live, Mode::StopStart])),
             37..=38 => Action::Abort(agent),
+            41 => Action::End(agent),
+            42..=43 => Action::Leave(node),
+            // Long enough for the node to resign.
+            44..=45 => {
+                let (from, to) = (Nodes::of(&[node.0]), Nodes(!1));
+                let lasts = self.millis(3_000, 9_000);
+                Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
+            }
             // n1 issues the tokens.
-            39 if node.0 > 1 && self.one_in(2) => Action::Quarantine(node),
+            39 if node.0 > 1 => Action::Quarantine(node),
             _ => Action::Join { stolen: self.one_in(4) },
         }
     }
@@ -94,6 +103,7 @@ pub fn heavy(seed: u64) -> Script {
         (when, dice.action(nodes, agents, home))
     };
     let steps = (0..8 + seed % 13).map(step).collect();
+    let sessions = if dice.one_in(4) { 1 } else { MAX_SESSIONS };
     Script {
         seed,
         founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
@@ -105,7 +115,12 @@ pub fn heavy(seed: u64) -> Script {
         drift: true,
         agents: specs,
         // The first agent has a writer and a reader, which may stay with different hosts.
-        clients: vec![(AgentId(1), 0), (AgentId(1), 1_000_000), (AgentId(agents.into()), 500_000)],
+        clients: vec![
+            (AgentId(1), 0),
+            (AgentId(1), 1_000_000),
+            (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
+        ],
+        sessions,
         steps,
         promise: None,
     }

@@ -19,7 +19,8 @@ fn signer(node: NodeId) -> Ed25519Signer {
 }
 
 fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
-    let kind = if script.cluster_voters.contains(&node) { Kind::Voter } else { Kind::Observer };
+    let votes = script.cluster_voters.contains(&node) || script.data_voters.contains(&node);
+    let kind = if votes { Kind::Voter } else { Kind::Observer };
     Applicant {
         node,
         key: signer(node).public_key(),
@@ -48,7 +49,7 @@ impl World<'_> {
 
     /// The operator asks for the script's agents until they exist.
     pub fn spawn(&mut self) {
-        if self.observer.borrow().checker.cluster.agents.len() < self.script.agents.len() {
+        if self.observer.borrow().checker.cluster.born.0 < self.script.agents.len() as u64 {
             self.operate(&Command::Spawn(self.script.agents.clone()));
         }
     }
@@ -79,6 +80,8 @@ impl World<'_> {
             | Action::Migrate(..)
             | Action::Abort(_)
             | Action::Quarantine(_)
+            | Action::End(_)
+            | Action::Leave(_)
             | Action::Join { .. } => Span(0),
         };
         self.calm = self.calm.max(now + if lasts == FOREVER { Span(0) } else { lasts });
@@ -111,6 +114,8 @@ impl World<'_> {
             Action::Abort(agent) => self.operate_on(agent, |epoch| Command::Abort(agent, epoch)),
             Action::Quarantine(node) => self.operate(&Command::Quarantine(node)),
             Action::Join { stolen } => self.join(stolen),
+            Action::End(agent) => self.operate(&Command::End(agent)),
+            Action::Leave(node) => self.operate(&Command::Leave(node)),
         }
     }
 

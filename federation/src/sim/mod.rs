@@ -28,7 +28,8 @@ pub use script::Script;
 pub use tell::Line;
 
 use crate::agent::{Change, Fault, Runtime, State};
-use crate::cluster::{Choice, Decision, Role};
+use crate::cluster::{Choice, Chore, Decision, Role};
+use crate::join::Departure;
 use crate::node::Event;
 use crate::rules::Rules;
 use crate::types::Epoch;
@@ -144,6 +145,14 @@ coverage! {
     quarantines,
     /// Faults that a step of a move set off.
     faults_at_steps,
+    /// Agents that ended and were dropped.
+    ended,
+    /// Nodes that left.
+    left,
+    /// Hosts that gave up their agents, because they did not reach the data group.
+    resigned,
+    /// Requests that were refused, because a session had expired.
+    expired,
 }
 
 impl Coverage {
@@ -164,7 +173,15 @@ impl Coverage {
                 Decision::Pending(..) => &mut self.pending,
                 Decision::Resumed(..) => &mut self.moves_done,
                 Decision::Aborted(..) => &mut self.moves_aborted,
-                Decision::Up(..) | Decision::Placed { .. } | Decision::Reported(..) => return,
+                Decision::Done(Chore::Drop(_)) => &mut self.ended,
+                Decision::Departed(_, Departure::Left) => &mut self.left,
+                Decision::Resigned(_) => &mut self.resigned,
+                Decision::Up(..)
+                | Decision::Placed { .. }
+                | Decision::Reported(..)
+                | Decision::Ended(_)
+                | Decision::Done(Chore::Ban(_))
+                | Decision::Departed(_, Departure::Leaving) => return,
             },
         };
         *counter += 1;

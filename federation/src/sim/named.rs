@@ -8,6 +8,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Invariant, PROGRAM};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
+use crate::data::MAX_SESSIONS;
 use crate::node::Step;
 use crate::rules::Rule;
 use crate::types::{AgentId, Resources, Zone};
@@ -94,6 +95,28 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
         Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
         Rule::TokenProof => (with([at(2_000, Action::Join { stolen: true })]), Invariant::Invited),
+        Rule::DropLast => (end_during_move(), Invariant::Linearizable),
+        Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
+        Rule::DrainFirst => {
+            (with([cut(3_000, Traffic::Views, 1_500), at(3_100, Action::Leave(SOURCE))]), Invariant::OneReader)
+        }
+        Rule::NoDataResigns => {
+            (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Data, FOREVER))]), Invariant::Progress)
+        }
+        Rule::AskBeforeResign => {
+            let outage = disturb(3_000, fault(VOTERS, &[1, 2, 3, 4, 5, 6], Traffic::Data, millis(8_000)));
+            // A node reaches itself through any cut, so other nodes vote in the cluster group.
+            let cluster_voters = [4, 5, 6].map(NodeId).into();
+            (
+                Script { cluster_voters, promise: Some(Promise::Unsuspected(SOURCE)), ..with([outage]) },
+                Invariant::Steady,
+            )
+        }
+        Rule::ExpireSafely => {
+            let deaf = lose(3_000, &[4], &[0], Traffic::Any, 2_000);
+            (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
+        }
+        Rule::BanInData => (with([at(3_000, Action::Quarantine(SOURCE))]), Invariant::Banned),
     }
 }
 
@@ -106,6 +129,18 @@ fn late_quiesce() -> Script {
         at(3_200, Action::Abort(AGENT)),
         cut(4_000, Traffic::Any, 5_000),
         at(4_100, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+    ])
+}
+
+/// The target of a move is slow to reach the data group. The agent ends between its `Acquire` and its load, and it does
+/// not hear of that.
+fn end_during_move() -> Script {
+    let resumed = |after_ms, action| (When::Step(Step::Resume, millis(after_ms), time(5_000)), action);
+    with([
+        delay(2_900, &[5], VOTERS, Traffic::Data, 250, 3_000),
+        at(3_000, Action::Migrate(AGENT, Some(TARGET), Mode::Live)),
+        resumed(0, Action::Disturb(fault(&[5], VOTERS, Traffic::Views, millis(1_500)))),
+        resumed(600, Action::End(AGENT)),
     ])
 }
 
@@ -123,6 +158,7 @@ pub(super) fn calm() -> Script {
         drift: false,
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        sessions: MAX_SESSIONS,
         steps: Vec::new(),
         promise: None,
     }

@@ -35,6 +35,8 @@ pub struct Script {
     pub agents: Vec<Spec>,
     /// Each client's agent, and how many of a million requests are reads.
     pub clients: Vec<(AgentId, u32)>,
+    /// The most sessions of one agent.
+    pub sessions: usize,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
     /// What this run promises about the failure detector.
@@ -148,4 +150,8 @@ pub enum Action {
         /// Whether it has only seen the token, and lacks the secret.
         stolen: bool,
     },
+    /// The operator ends an agent.
+    End(AgentId),
+    /// The operator takes a node out.
+    Leave(NodeId),
 }

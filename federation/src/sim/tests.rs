@@ -27,7 +27,7 @@ fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
 #[test]
 fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
     let mut coverage = Coverage::default();
-    (0..20).for_each(|seed| coverage.add(&passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    (0..30).for_each(|seed| coverage.add(&passes(&draw::heavy(seed), &format!("--seed {seed}"))));
     assert!(coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
@@ -72,15 +72,18 @@ fn shrinking_keeps_only_the_step_that_matters() {
     assert_eq!(shrink(padded, &without(Rule::RestartNewEpoch)), needed);
 }
 
-/// A known gap, which the documentation names. The cluster group cannot tell this from an outage of the data group.
 #[test]
-fn a_host_that_is_cut_from_the_data_group_alone_keeps_its_agent_and_serves_no_write() {
-    let (mut script, _) = named::witness(Rule::NoLeaseIsSuspect);
-    let [(_, script::Action::Disturb(cut))] = &mut script.steps[..] else { panic!("the witness has one cut") };
-    cut.traffic = script::Traffic::Data;
-    let options = Options::default();
-    let mut world = world::World::new(&script, &options);
-    world.run_until(Time(15_000_000));
-    assert!(world.clients[0].served.is_some_and(|began| began < Time(3_000_000)));
-    assert_eq!(world.report().coverage.suspicions, 0);
+fn a_leader_in_quarantine_still_finds_a_dead_node() {
+    use quorumscope_core::types::{NodeId, Span};
+    use script::{Action, FOREVER, When};
+    // One of the three leads.
+    for voter in [1, 2, 3].map(NodeId) {
+        let steps = [
+            (2, Action::Quarantine(voter)),
+            (6, Action::Crash(named::SOURCE, Span::from_millis(100))),
+            (8, Action::Crash(named::SOURCE, FOREVER)),
+        ];
+        let steps = steps.map(|(seconds, action)| (When::At(Time(0) + Span::from_secs(seconds)), action)).into();
+        assert_eq!(run(&Script { steps, ..named::calm() }, &Options::default()).violation, None, "{voter}");
+    }
 }

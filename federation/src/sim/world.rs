@@ -21,7 +21,7 @@ use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
 use crate::data::DataGroup;
 use crate::detector::Probe;
-use crate::join::Genesis;
+use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
 use crate::types::{decode, encode};
 
@@ -90,7 +90,7 @@ impl<'a> World<'a> {
             clients: Vec::new(),
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
-                Observed::Data(DataGroup::new(options.rules), observer.clone()),
+                Observed::Data(DataGroup::new(options.rules).with_sessions(script.sessions), observer.clone()),
             ],
             observer,
             steps: script.steps.iter().copied().map(Some).collect(),
@@ -305,7 +305,8 @@ impl<'a> World<'a> {
             let admission = cluster.roster.members().get(&id);
             let life = machine.node.as_ref().map(crate::node::Node::life);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
-            if machine.gone || admission.is_some_and(|admission| admission.quarantined) {
+            let left = cluster.roster.departure(id) == Some(Departure::Left);
+            if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
                 if member.health != Health::Down {
                     return Some(format!("{id} is gone, and the log does not say so"));
                 }
@@ -319,8 +320,13 @@ impl<'a> World<'a> {
         {
             return Some(format!("the move of {id} does not end"));
         }
+        if let Some(chore) = cluster.chores.first() {
+            return Some(format!("the data group does not learn that {chore}"));
+        }
         // The checker has seen to it that no node fits a pending agent.
-        let pending = |client: &Client| cluster.agents.get(&client.agent).is_some_and(|agent| agent.holder().is_none());
+        let pending = |client: &Client| {
+            cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
+        };
         let waiting =
             self.clients.iter().find(|client| client.served.is_none_or(|began| began < self.calm) && !pending(client));
         waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
@@ -334,7 +340,9 @@ fn traffic(packet: &Packet) -> Traffic {
         Packet::Told(Group::Data, _) => Traffic::Data,
         Packet::Ask(ask) if !ask.read => Traffic::Commands,
         Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint) => Traffic::Views,
-        Packet::Node(Message::Rumours(_) | Message::Request(_) | Message::Told { .. })
+        Packet::Node(
+            Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
+        )
         | Packet::Raft(..)
         | Packet::Reply(..) => Traffic::Any,
     }

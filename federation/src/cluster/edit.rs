@@ -1,0 +1,133 @@
+//! How do the indexes stay true?
+//!
+//! Every change of an agent goes through `edit`, and every change of a node through `review`. So the work of an entry
+//! grows with what it changes, and not with the cluster.
+
+use quorumscope_core::types::NodeId;
+
+use super::{Agent, Chore, Cluster, ClusterGroup, Decision, Health, Role, Want};
+use crate::join::Departure;
+use crate::rules::{Rule, Rules};
+use crate::scheduler::{Board, Candidate};
+use crate::types::{AgentId, Kind};
+
+impl Cluster {
+    /// The nodes with their unreserved capacity.
+    #[must_use]
+    pub fn board(&self, rules: Rules) -> Board {
+        let candidates = self.roster.members().keys().filter_map(|node| {
+            let empty = self.candidate(*node)?;
+            let needs = self.hosted(*node).filter_map(|id| Some(self.agents.get(&id)?.spec.need));
+            Some((*node, Candidate { free: needs.fold(empty.free, |free, need| free.less(need)), ..empty }))
+        });
+        Board::new(candidates, rules)
+    }
+
+    /// A node as if it had no copies.
+    fn candidate(&self, node: NodeId) -> Option<Candidate> {
+        let admission = self.roster.members().get(&node)?;
+        let (profile, hosts) = (admission.applicant.profile, admission.applicant.permissions.host);
+        Some(Candidate {
+            profile,
+            free: profile.capacity,
+            up: self.is_up(node),
+            hosts,
+            leaves: admission.departure.is_some(),
+        })
+    }
+
+    pub(super) fn wants(&self, agent: &Agent, want: Want) -> bool {
+        match (want, agent.holder()) {
+            (Want::Holder, holder) => holder.is_none() && !agent.ended,
+            (Want::Drain, Some(holder)) => agent.moving.is_none() && self.roster.departure(holder).is_some(),
+            (Want::Standby, Some(_)) => agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into(),
+            (Want::Drain | Want::Standby, None) => false,
+        }
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> {
+        let members = self.roster.members().values().map(|admission| admission.applicant);
+        members.filter(|member| member.profile.kind == Kind::Voter).map(|member| member.node)
+    }
+
+    /// Makes the leader send the node a hint.
+    fn mark(&mut self, node: NodeId) {
+        if let Some(member) = self.members.get_mut(&node) {
+            member.changed = self.index;
+        }
+    }
+
+    fn retry_waiting(&mut self) {
+        self.due.extend(core::mem::take(&mut self.waiting));
+    }
+}
+
+impl ClusterGroup {
+    /// Changes an agent.
+    pub(super) fn edit(&mut self, id: AgentId, change: impl FnOnce(&mut Agent)) {
+        let nodes = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
+        let state = &mut self.state;
+        let Some(agent) = state.agents.get_mut(&id) else { return };
+        let before = nodes(agent);
+        change(agent);
+        let (after, need) = (nodes(agent), agent.spec.need);
+        let Some(agent) = state.agents.get(&id) else { return };
+        // A host with a lease could still load the agent, and would serve an empty state.
+        let droppable = agent.ended && (after.is_empty() || !self.rules.on(Rule::DropLast));
+        match agent.moving {
+            Some(_) => state.moving.insert(id),
+            None => state.moving.remove(&id),
+        };
+        let wants = Want::ALL.map(|want| state.wants(agent, want).then_some((want, id)));
+        state.due.extend(wants.into_iter().flatten());
+        for node in &after {
+            state.mark(*node);
+            if state.hosted.insert((*node, id)) {
+                self.board.reserve(*node, need);
+            }
+        }
+        for node in before.into_iter().filter(|node| !after.contains(node)) {
+            self.state.hosted.remove(&(node, id));
+            self.board.release(node, need);
+            self.review(node);
+        }
+        if droppable {
+            self.order(Chore::Drop(id));
+        }
+    }
+
+    /// Draws the consequences after a node's admission, health or room has changed.
+    pub(super) fn review(&mut self, node: NodeId) {
+        let state = &mut self.state;
+        if state.roster.departure(node) == Some(Departure::Leaving) && state.hosted(node).next().is_none() {
+            state.roster.depart(node, Departure::Left);
+            state.members.entry(node).and_modify(|member| member.health = Health::Down);
+            state.mark(node);
+            self.decisions.push(Decision::Departed(node, Departure::Left));
+        }
+        let Some(empty) = state.candidate(node) else { return };
+        self.board.set(node, Candidate { free: self.board.get(node).unwrap_or(empty).free, ..empty });
+        if empty.up {
+            state.retry_waiting();
+        }
+    }
+
+    /// Gives the voters a chore.
+    pub(super) fn order(&mut self, chore: Chore) {
+        if self.state.chores.insert(chore) {
+            self.state.voters().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark(voter));
+        }
+    }
+
+    /// Removes an ended agent that has no copies.
+    pub(super) fn forget(&mut self, id: AgentId) {
+        if self.state.agents.get(&id).is_some_and(|agent| agent.copies.is_empty())
+            && let Some(agent) = self.state.agents.remove(&id)
+        {
+            self.state.names.remove(&agent.spec.name);
+            for want in Want::ALL {
+                self.state.waiting.remove(&(want, id));
+            }
+        }
+    }
+}

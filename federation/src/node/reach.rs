@@ -1,0 +1,102 @@
+//! What does a node do about the data group, beside the histories of its agents?
+//!
+//! A voter tells it the cluster group's [`Chore`]s. And a host that gets no answer from it gives up its agents.
+//!
+//! A host cannot tell its own cut from an outage of the group, so it asks the cluster group's voters to try. If one of
+//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next life
+//! when the data group answers again.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::types::{Mono, NodeId};
+
+use super::link::Topic;
+use super::{Effect, Event, Message, Node, Standing};
+use crate::cluster::{self, Chore};
+use crate::data::{Command, Operation, Outcome};
+use crate::rules::Rule;
+use crate::types::{AgentId, Epoch, MAX_NODES, decode};
+
+/// What a node knows about its way to the data group.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reach {
+    /// The last answer to its empty read.
+    answered: Mono,
+    next_try: Mono,
+    /// When it first heard, in the present silence, that the group answers another node.
+    others_answered: Option<Mono>,
+    /// The nodes that wait for the result of its empty read.
+    askers: BTreeSet<NodeId>,
+}
+
+impl Node {
+    pub(super) fn do_chores(&mut self, now: Mono, chores: &[Chore], out: &mut Vec<Effect>) {
+        self.link.cancel(|topic| matches!(topic, Topic::Chore(chore) if !chores.contains(&chore)));
+        for &chore in chores {
+            let (agent, operation) = match chore {
+                Chore::Ban(node) => (AgentId(0), Operation::Ban(node)),
+                Chore::Drop(agent) => (agent, Operation::Drop),
+            };
+            if !self.link.is_open(Topic::Chore(chore)) && !self.link.is_open(Topic::Done(chore)) {
+                self.link.command(now, Topic::Chore(chore), &Command { agent, epoch: Epoch(0), operation }, out);
+            }
+        }
+    }
+
+    pub(super) fn on_chore(&mut self, now: Mono, chore: Chore, answer: &[u8], out: &mut Vec<Effect>) {
+        if decode(answer) == Some(Outcome::Done) {
+            self.link.command(now, Topic::Done(chore), &cluster::Command::Done(self.config.id, chore), out);
+        }
+    }
+
+    pub(super) fn check_reach(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        let (rules, timing) = (self.config.rules, self.config.timing);
+        let silent =
+            self.link.awaits_data_since().is_some_and(|since| now >= since.max(self.reach.answered) + timing.lease);
+        if !silent || self.copies.is_empty() || !rules.on(Rule::NoDataResigns) {
+            self.reach.others_answered = None;
+        } else if self
+            .reach
+            .others_answered
+            .map_or(!rules.on(Rule::AskBeforeResign), |since| now >= since + timing.lease)
+        {
+            let resign = cluster::Command::Resign(self.config.id, self.life);
+            out.push(Effect::Note(Event::Stranded));
+            self.become_new_life(now, Standing::Stranded);
+            self.link.command(now, Topic::Resign, &resign, out);
+            self.try_data(now, out);
+        } else if now >= self.reach.next_try {
+            self.reach.next_try = now + timing.renewal();
+            self.try_data(now, out);
+            let others = self.config.cluster_voters.iter().filter(|voter| **voter != self.config.id);
+            out.extend(others.map(|voter| Effect::Send(*voter, Message::TryData)));
+        }
+    }
+
+    pub(super) fn on_try_data(&mut self, now: Mono, from: NodeId, out: &mut Vec<Effect>) {
+        if self.reach.askers.len() < MAX_NODES {
+            self.reach.askers.insert(from);
+        }
+        self.try_data(now, out);
+    }
+
+    pub(super) fn on_data_answers(&mut self, now: Mono) {
+        self.reach.others_answered.get_or_insert(now);
+    }
+
+    pub(super) fn on_reached(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        (self.reach.answered, self.reach.others_answered) = (now, None);
+        out.extend(
+            core::mem::take(&mut self.reach.askers).into_iter().map(|asker| Effect::Send(asker, Message::DataAnswers)),
+        );
+        if self.standing == Standing::Stranded {
+            self.standing = Standing::Starting;
+        }
+    }
+
+    fn try_data(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        if !self.link.is_open(Topic::Reach) {
+            self.link.read(now, Topic::Reach, &(), out);
+        }
+    }
+}
