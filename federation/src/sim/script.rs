@@ -39,6 +39,8 @@ pub struct Script {
     pub clients: Vec<(AgentId, u32)>,
     /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
     pub directory: bool,
+    /// The most sessions of one agent.
+    pub sessions: usize,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
     /// What this run promises about the failure detector.
@@ -187,4 +189,8 @@ pub enum Action {
         /// Whether it has only seen the token, and lacks the secret.
         stolen: bool,
     },
+    /// The operator ends an agent.
+    End(AgentId),
+    /// The operator takes a node out.
+    Leave(NodeId),
 }
