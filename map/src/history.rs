@@ -129,6 +129,8 @@ impl Procedure {
 struct Track {
     /// Its holder, or its last one while it is pending.
     host: Option<NodeId>,
+    /// The decision that calls for its next move.
+    cause: Option<Entry>,
     moving: Option<Procedure>,
     recovery: Option<Procedure>,
     /// Why each node got its latest copy.
@@ -159,7 +161,7 @@ impl Track {
 
     /// The log says something about a node's health.
     fn on_health(&mut self, agent: AgentId, node: NodeId, decision: &Decision, entry: &Entry) {
-        let is_gone = matches!(decision, Decision::Confirmed(_) | Decision::Up(..));
+        let is_gone = matches!(decision, Decision::Confirmed(_) | Decision::Resigned(_) | Decision::Up(..));
         // A source that dies after the fourth step has nothing left to delete.
         if let Some(moving) =
             open(&mut self.moving).filter(|it| is_gone && it.from == node.0 && self.host != Some(node))
@@ -182,9 +184,9 @@ impl Track {
 
     fn on_placed(&mut self, (agent, node, role): (AgentId, NodeId, Role), mode: Option<Mode>, entry: &Entry) {
         if role == Role::Target {
+            let story = self.cause.take().into_iter().chain([entry.clone()]).collect();
             let begin = |from| Procedure::new(agent, from, mode.or(Some(Mode::Live)), entry.time);
-            self.moving =
-                self.host.map(|from| Procedure { to: Some(node.0), story: vec![entry.clone()], ..begin(from) });
+            self.moving = self.host.map(|from| Procedure { to: Some(node.0), story, ..begin(from) });
         } else if role == Role::Holder {
             open(&mut self.moving).into_iter().for_each(|moving| moving.end("lost", entry.time));
             let story = self.recovery(agent, entry.time).map(|recovery| {
@@ -200,8 +202,9 @@ impl Track {
     fn on_resumed(&mut self, node: NodeId, entry: &Entry) {
         // The source was suspect, but it had stopped serving already.
         self.recovery.take_if(|it| it.outcome.is_none());
-        let story: Vec<Entry> = self.moving.iter().flat_map(|it| &it.story).chain([entry]).cloned().collect();
-        self.arrive(node, &story[0].clone(), Some(story));
+        let begun = self.moving.as_ref().map(|it| it.story.clone()).unwrap_or_default();
+        let choice = begun.last().unwrap_or(entry).clone();
+        self.arrive(node, &choice, Some(begun.into_iter().chain([entry.clone()]).collect()));
     }
 }
 
@@ -282,6 +285,7 @@ impl History {
             Decision::Up(node, _)
             | Decision::Quarantined(node)
             | Decision::Refuted(node)
+            | Decision::Resigned(node)
             | Decision::Confirmed(node) => {
                 on_health(*node);
             }
@@ -309,7 +313,12 @@ impl History {
                     .into_iter()
                     .for_each(|it| it.end("done", entry.time));
             }
-            Decision::Joined(_) | Decision::Reported(..) => {}
+            Decision::Ended(agent) => drop(self.tracks.remove(agent)),
+            Decision::Departed(node, _) => {
+                let hosted = self.tracks.values_mut().filter(|track| track.host == Some(*node));
+                hosted.for_each(|track| track.cause = Some(entry.clone()));
+            }
+            Decision::Joined(_) | Decision::Reported(..) | Decision::Done(_) => {}
         }
     }
 
@@ -328,7 +337,7 @@ impl History {
                     recovery.serves_after = Some(*seq);
                 }
             }
-            Event::FoundDead | Event::Refused(_) | Event::Fenced(..) => {}
+            Event::FoundDead | Event::Stranded | Event::Refused(_) | Event::Fenced(..) => {}
         }
         true
     }

@@ -175,7 +175,13 @@ impl<'a> Frame<'a> {
             layout: None,
             leaders: [Group::Cluster, Group::Data].map(|group| live.leader(group).map(|node| node.0)),
             nodes: nodes(live),
-            agents: live.cluster().agents.iter().map(|(id, it)| agent(live, *id, it)).collect(),
+            agents: live
+                .cluster()
+                .agents
+                .iter()
+                .filter(|(_, it)| !it.ended)
+                .map(|(id, it)| agent(live, *id, it))
+                .collect(),
             procedures: history.procedures().collect(),
             log: Vec::new(),
             violation: live.violation().map(|it| (it.invariant.to_string(), it.detail)),

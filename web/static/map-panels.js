@@ -170,7 +170,8 @@ function inspectNode({ frame, layout }, id) {
   const actions = [
     power === "off" ? button("Restore power", `restart = "n${id}"`) : button("Pull the plug", `crash = "n${id}"`, true),
     power !== "off" && [1, 5].map((length) => button(`Pause ${length} s`, `pause = "n${id}"\nfor = "${length}s"`)),
-    status !== "quarantined" && button("Quarantine", `quarantine = "n${id}"`),
+    !["quarantined", "left"].includes(status) && button("Quarantine", `quarantine = "n${id}"`),
+    status === "up" && kind !== "voter" && button("Take it out", `leave = "n${id}"`),
   ];
   return [html`<h2 class="name">n${id} <small>${kind} in z${zone}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
 }
@@ -199,9 +200,9 @@ function inspectAgent({ run, layout }, agent) {
   const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
   const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option>n${at + 1}</option>`);
   const actions = html`<div class="actions">
-    <span class="pick"><select id="target" aria-label="Move it to"><option value="">the best</option>${targets}</select></span>
+    <span class="pick"><select id="target" aria-label="Move it to"><option value="">any</option>${targets}</select></span>
     <span class="pick"><select id="mode" aria-label="How it moves"><option>live</option><option>stop-start</option></select></span>
-    <button data-do="move" data-with="a${agent.id}">Move</button></div>`;
+    <button data-do="move" data-with="a${agent.id}">Move</button>${button("End", `end = "a${agent.id}"`, true)}</div>`;
   const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;
   return [html`${title}${facts}`, actions, reasons(JSON.parse(run.why(agent.id)), holder)];
 }

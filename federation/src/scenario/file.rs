@@ -57,7 +57,9 @@ pub(super) struct Step {
     #[serde(rename = "move")]
     pub migrate: Option<Move>,
     pub start: Option<Start>,
+    pub end: Option<Word>,
     pub quarantine: Option<Word>,
+    pub leave: Option<Word>,
 }
 
 #[derive(Deserialize)]

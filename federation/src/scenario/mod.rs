@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::Runtime;
 use crate::cluster::{Agent, Cluster, Health};
+use crate::join::Departure;
 use crate::node::Group;
 use crate::rules::{Rule, Rules};
 use crate::sim::script::Zones;
@@ -125,6 +126,10 @@ pub enum Status {
     Down,
     /// It is shut out for good.
     Quarantined,
+    /// It is up, and its agents move away.
+    Leaving,
+    /// It has left for good.
+    Left,
 }
 
 impl Status {
@@ -133,6 +138,8 @@ impl Status {
     pub fn of(cluster: &Cluster, node: NodeId) -> Self {
         match cluster.members.get(&node).map(|member| member.health).unwrap_or_default() {
             _ if cluster.roster.members().get(&node).is_some_and(|it| it.quarantined) => Self::Quarantined,
+            _ if cluster.roster.departure(node) == Some(Departure::Left) => Self::Left,
+            Health::Up if cluster.roster.departure(node).is_some() => Self::Leaving,
             Health::Up => Self::Up,
             Health::Suspect(..) => Self::Suspect,
             Health::Down => Self::Down,

@@ -267,6 +267,8 @@ impl Names {
             step.heal.then(|| vec![Action::Heal]),
             step.migrate.as_ref().map(migrate).transpose()?,
             step.start.as_ref().map(start).transpose()?,
+            optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
+            optional(&step.leave, |word| Ok(vec![Action::Leave(self.node(word)?)]))?,
             optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node(word)?)]))?,
         ];
         if let Some(lasts) = step.lasts.as_ref().filter(|_| step.crash.is_none() && step.pause.is_none()) {
@@ -274,8 +276,9 @@ impl Names {
         }
         let mut given = given.into_iter().flatten();
         let actions = given.next().filter(|_| given.next().is_none());
-        actions
-            .ok_or_else(|| wrong(table, "a step has one of: crash, restart, pause, cut, heal, move, start, quarantine"))
+        actions.ok_or_else(|| {
+            wrong(table, "a step has one of: crash, restart, pause, cut, heal, move, start, end, leave, quarantine")
+        })
     }
 
     /// An expectation with `by` counts from `from`.

@@ -29,6 +29,8 @@ fn each_kind_of_step_has_its_effect() {
             { at = "8s", heal = true },
             { at = "8s", restart = "n7" },
             { at = "9s", quarantine = "n4" },
+            { at = "9600ms", end = "a1" },
+            { at = "9600ms", leave = "n6" },
         ]
         expect = [
             { at = "2900ms", agent = "a1", on = "n5", epoch = 2 },
@@ -37,6 +39,7 @@ fn each_kind_of_step_has_its_effect() {
             { at = "7900ms", agent = "a2", on = "none", writes = "waiting" },
             { at = "9500ms", node = "n5", is = "up", agent = "a2", on = "n7", writes = "answered" },
             { at = "9500ms", node = "n4", is = "quarantined", agent = "a3", reads = "answered" },
+            { by = "12s", node = "n6", is = "left", agent = "a1", on = "none" },
         ]"#,
     );
     let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
