@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
@@ -40,12 +41,15 @@ enum Command {
         /// What to measure
         #[arg(value_enum)]
         what: Measurement,
+        /// Draw the scheduler's times into this SVG file
+        #[arg(long, value_name = "FILE")]
+        picture: Option<PathBuf>,
     },
 }
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// host-lost, zone-lost, live-move, target-lost, or a rule's name for its witness [default: heavy faults]
+    /// An example such as host-lost, or a rule's name for its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
@@ -99,9 +103,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Rules => {
             Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
         }
-        Command::Measure { what: Measurement::Detector } => measure_detector(),
-        Command::Measure { what: Measurement::Scheduler } => measure_scheduler(),
-        Command::Measure { what: Measurement::Topology } => measure_topology(),
+        Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
+        Command::Measure { picture: Some(_), .. } => {
+            Err(Failure::input("only `measure scheduler` draws a picture: leave out --picture"))
+        }
+        Command::Measure { what: Measurement::Detector, .. } => measure_detector(),
+        Command::Measure { what: Measurement::Topology, .. } => measure_topology(),
     }?;
     Ok(ExitCode::SUCCESS)
 }
@@ -197,35 +204,48 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
 
 fn measure_detector() -> Result<(), Failure> {
     const HOURS: u64 = 48;
-    print(&format!("{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour\n", "method"))?;
+    print(&format!(
+        "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour\n",
+        "method"
+    ))?;
     for (method, name) in Method::ALL {
         for pause_ms in [0, 250, 500, 750, 1_000, 1_500, 2_000] {
             let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
             let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-            let hourly = wrong as f64 / HOURS as f64;
-            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}\n"))?;
+            let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
+            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
         }
     }
     Ok(())
 }
 
-fn measure_scheduler() -> Result<(), Failure> {
-    print("nodes  agents  placed  scheduler alone  in the state machine  (the fastest of 9 runs)\n")?;
+fn measure_scheduler(picture: Option<&Path>) -> Result<(), Failure> {
+    const RUNS: usize = 21;
+    print(&format!(
+        "nodes  agents  placed  scheduler alone  in the state machine  slowest  (medians of {RUNS} runs)\n"
+    ))?;
+    let mut rows = Vec::new();
     for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
-        let (load, mut placed) = (scheduler::Load::new(nodes, 10 * nodes), usize::MAX);
-        let mut fastest_ms = |place: fn(&mut scheduler::Load) -> usize| {
-            let timed = |_| {
+        let (agents, mut placed) = (10 * nodes, usize::MAX);
+        let load = scheduler::Load::new(nodes, agents);
+        let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
+            let mut times = [(); RUNS].map(|()| {
                 let mut load = load.clone();
                 let started = Instant::now();
                 placed = placed.min(place(&mut load));
-                started.elapsed()
-            };
-            (0..9).map(timed).min().unwrap_or(Duration::ZERO).as_secs_f64() * 1e3
+                started.elapsed().as_secs_f64() * 1e3
+            });
+            times.sort_by(f64::total_cmp);
+            times
         };
-        let (alone, applied) = (fastest_ms(|load| load.schedule()), fastest_ms(scheduler::Load::spawn));
-        print(&format!("{nodes:>5}{:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms\n", 10 * nodes))?;
+        let (alone, all) = (sorted_ms(|load| load.schedule())[RUNS / 2], sorted_ms(scheduler::Load::spawn));
+        let (applied, slowest) = (all[RUNS / 2], all[RUNS - 1]);
+        print(&format!("{nodes:>5}{agents:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms{slowest:>6.0} ms\n"))?;
+        rows.push((agents, [applied, alone]));
     }
-    Ok(())
+    picture.map_or(Ok(()), |path| {
+        std::fs::write(path, scheduler::picture(&rows)).map_err(|error| Failure::writing(path, &error))
+    })
 }
 
 fn measure_topology() -> Result<(), Failure> {

@@ -95,6 +95,12 @@ rules! {
     ExpireSafely = "expire-safely", Safety;
     /// The data group refuses the commands of a node in quarantine.
     BanInData = "ban-in-data", Safety;
+    /// An agent moves by choice only to a node that has been up for long, after a rest, and among few others.
+    NoRushBack = "no-rush-back", Liveness;
+    /// The log decides the scheduler's version, and the replica's program does not.
+    SchedulerVersion = "scheduler-version", Safety;
+    /// A verdict starts no agent: only an entry of the log does.
+    DecideByLog = "decide-by-log", Safety;
 }
 
 impl fmt::Display for Rule {

@@ -41,6 +41,20 @@ number!(
     Zone(u32), "z"
 );
 
+number!(
+    /// A version of the scheduler. Each version gives the same answers for good.
+    Version(u32), "version "
+);
+
+impl Version {
+    /// It places copies that are missing. Every cluster begins with it.
+    pub const FIRST: Self = Self(1);
+    /// It also moves agents by choice.
+    pub const BALANCING: Self = Self(2);
+    /// The latest version that this program knows.
+    pub const LATEST: Self = Self::BALANCING;
+}
+
 impl Epoch {
     /// The epoch after this one.
     #[must_use]

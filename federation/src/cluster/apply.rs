@@ -10,7 +10,7 @@ use super::{
 };
 use crate::join::Departure;
 use crate::rules::Rule;
-use crate::types::{AgentId, Life};
+use crate::types::{AgentId, Kind, Life};
 
 /// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
 const MAX_REPLICAS: u8 = 9;
@@ -69,6 +69,10 @@ impl ClusterGroup {
                 require(member.is_some_and(|member| member.life == life && member.health != Health::Down))?;
                 self.become_health(node, Health::Down, Decision::Resigned(node));
                 self.drop_copies(node, false);
+            }
+            Command::Knows(node, version) => {
+                self.trust(node)?;
+                self.on_knows(node, version)?;
             }
             Command::Done(node, chore) => {
                 self.trust(node)?;
@@ -171,7 +175,7 @@ impl ClusterGroup {
         if admission.departure.is_some() {
             return Ok(());
         }
-        if self.state.voters().any(|voter| voter == node) {
+        if admission.applicant.profile.kind == Kind::Voter {
             return Err(Refusal::Votes(node));
         }
         self.state.roster.depart(node, Departure::Leaving);
@@ -216,7 +220,7 @@ impl ClusterGroup {
         let Some(member) = self.state.members.get_mut(&node) else { return };
         (member.health, member.changed) = (health, self.state.index);
         if health == Health::Up {
-            member.since = self.state.index;
+            (member.since, member.up_at) = (self.state.index, self.state.log_time);
         }
         self.decisions.push(decision);
         self.review(node);

@@ -8,7 +8,7 @@ use crate::detector::Verdict;
 use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Life};
+use crate::types::{AgentId, Epoch, Life, Version};
 
 /// A command. It names the state that it is about, so a late or repeated one does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,8 @@ pub enum Command {
     Resign(NodeId, Life),
     /// A voter has done a chore.
     Done(NodeId, Chore),
+    /// A voter's program knows this version of the scheduler. It must not be replaced by an older program afterwards.
+    Knows(NodeId, Version),
 }
 
 /// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
@@ -190,6 +192,10 @@ pub enum Decision {
     Departed(NodeId, Departure),
     /// A node is down by its own word, and its copies are gone.
     Resigned(NodeId),
+    /// All voters know this version of the scheduler, and it runs from now on.
+    Upgraded(Version),
+    /// Another node scores so much more for an agent, which therefore moves.
+    Rebalanced(AgentId, u32),
 }
 
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
@@ -213,6 +219,8 @@ pub struct View {
     pub left: bool,
     /// What it has to tell the data group.
     pub chores: Vec<Chore>,
+    /// For a voter: the version of the scheduler that it has said to know.
+    pub knows: Option<Version>,
 }
 
 /// One copy that a node has to keep or delete.

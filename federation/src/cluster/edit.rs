@@ -9,7 +9,7 @@ use super::{Agent, Chore, Cluster, ClusterGroup, Decision, Health, Role, Want};
 use crate::join::Departure;
 use crate::rules::{Rule, Rules};
 use crate::scheduler::{Board, Candidate};
-use crate::types::{AgentId, Kind};
+use crate::types::AgentId;
 
 impl Cluster {
     /// The nodes with their unreserved capacity.
@@ -45,11 +45,6 @@ impl Cluster {
         }
     }
 
-    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.roster.members().values().map(|admission| admission.applicant);
-        members.filter(|member| member.profile.kind == Kind::Voter).map(|member| member.node)
-    }
-
     /// Makes the leader send the node a hint.
     fn mark(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
@@ -68,8 +63,11 @@ impl ClusterGroup {
         let nodes = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
         let state = &mut self.state;
         let Some(agent) = state.agents.get_mut(&id) else { return };
-        let before = nodes(agent);
+        let (before, epoch) = (nodes(agent), agent.epoch);
         change(agent);
+        if agent.epoch != epoch {
+            agent.epoch_began = state.log_time;
+        }
         let (after, need) = (nodes(agent), agent.spec.need);
         let Some(agent) = state.agents.get(&id) else { return };
         // A host with a lease could still load the agent, and would serve an empty state.
@@ -115,7 +113,7 @@ impl ClusterGroup {
     /// Gives the voters a chore.
     pub(super) fn order(&mut self, chore: Chore) {
         if self.state.chores.insert(chore) {
-            self.state.voters().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark(voter));
+            self.state.knows.keys().copied().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark(voter));
         }
     }
 

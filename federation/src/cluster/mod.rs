@@ -7,6 +7,7 @@
 //! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, `settle`, then `edit`.
 
 mod apply;
+mod balance;
 mod command;
 mod edit;
 mod settle;
@@ -24,13 +25,14 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Span, Wall};
 use serde::{Deserialize, Serialize};
 
+pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
 pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
 
 use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
 use crate::scheduler::{Board, Score};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Kind, Life, Resources, Zone, decode, digest, encode};
+use crate::types::{AgentId, Epoch, Kind, Life, Resources, Version, Zone, decode, digest, encode};
 
 /// The most agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
@@ -79,6 +81,8 @@ pub struct Member {
     pub health: Health,
     /// The entry that last declared it up.
     pub since: LogIndex,
+    /// The log time of that entry.
+    pub up_at: Wall,
     /// The entry that last changed its health or one of its agents.
     pub changed: LogIndex,
 }
@@ -134,6 +138,8 @@ pub enum Reason {
     Operator,
     /// Its node leaves.
     Drain,
+    /// Another node scores much more.
+    Balance,
 }
 
 /// A move up to its fourth step.
@@ -166,6 +172,10 @@ pub struct Agent {
     pub moving: Option<Move>,
     /// Whether it has ended. It stays in the state until its copies and its history are deleted.
     pub ended: bool,
+    /// Whether an operator has named its node. It then does not move by choice.
+    pub pinned: bool,
+    /// The log time at which it got its epoch.
+    epoch_began: Wall,
     /// Whether a decision has called it pending since it last had a holder.
     told_pending: bool,
 }
@@ -221,6 +231,12 @@ pub struct Cluster {
     pub born: AgentId,
     /// What the data group has yet to learn.
     pub chores: BTreeSet<Chore>,
+    /// The version of the scheduler.
+    pub scheduler: Version,
+    /// Each voter, with the latest version that it knows.
+    knows: BTreeMap<NodeId, Version>,
+    /// The log time of the next look for moves by choice, and the first agent to look at.
+    round: (Wall, AgentId),
     names: BTreeMap<String, AgentId>,
     topology: Option<Topology>,
     /// Each copy, by its node. This index and the next three spare an entry the look at all agents.
@@ -281,6 +297,7 @@ impl Cluster {
             watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
             peers: links.peers,
             assignments: assignments.collect(),
+            knows: self.knows.get(&node).copied(),
             left: admission.departure == Some(Departure::Left),
             chores: self.chores.iter().copied().take(if does_chores { MAX_CHORES } else { 0 }).collect(),
         })
@@ -292,6 +309,8 @@ impl Cluster {
 pub struct ClusterGroup {
     rules: Rules,
     explains: bool,
+    /// The latest version that this replica's program knows. It counts only without the rule `scheduler-version`.
+    pub(crate) program: Version,
     state: Cluster,
     /// It always equals [`Cluster::board`], which takes a look at all agents.
     board: Board,
@@ -302,6 +321,7 @@ impl ClusterGroup {
     /// The state before the first entry.
     #[must_use]
     pub fn new(genesis: &Genesis, rules: Rules) -> Self {
+        let voters = genesis.founders.iter().filter(|founder| founder.profile.kind == Kind::Voter);
         let state = Cluster {
             index: LogIndex::ZERO,
             log_time: Wall(0),
@@ -312,13 +332,23 @@ impl ClusterGroup {
             names: BTreeMap::new(),
             topology: genesis.topology,
             born: AgentId(0),
+            scheduler: Version::FIRST,
+            knows: voters.map(|voter| (voter.node, Version::FIRST)).collect(),
+            round: (Wall(0), AgentId(0)),
             chores: BTreeSet::new(),
             hosted: BTreeSet::new(),
             moving: BTreeSet::new(),
             due: BTreeSet::new(),
             waiting: BTreeSet::new(),
         };
-        Self { rules, explains: false, board: state.board(rules), state, decisions: Vec::new() }
+        Self {
+            rules,
+            explains: false,
+            program: Version::LATEST,
+            board: state.board(rules),
+            state,
+            decisions: Vec::new(),
+        }
     }
 
     /// Makes each placement judge every node, for its [`Decision`]. The state stays the same.
@@ -380,6 +410,6 @@ impl Machine for ClusterGroup {
 
     fn next_expiry(&self) -> Option<Wall> {
         let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
-        deadlines.chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
+        deadlines.chain(self.next_round()).chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
     }
 }

@@ -14,7 +14,7 @@ use crate::types::{AgentId, Epoch};
 pub(super) const MAX_PLACEMENTS: usize = 1_024;
 
 /// A node for a copy, with its score and the reason.
-type Place = (NodeId, Score, Choice);
+pub(super) type Place = (NodeId, Score, Choice);
 
 impl Cluster {
     /// Passes `judge` the demand for one more copy. A target replaces the holder, whose zone then does not count.
@@ -54,6 +54,7 @@ impl ClusterGroup {
                 self.state.waiting.insert((want, id));
             }
         }
+        self.rebalance();
         self.state.backlog = !self.state.due.is_empty();
     }
 
@@ -191,7 +192,7 @@ impl ClusterGroup {
     }
 
     fn assign(&mut self, id: AgentId, role: Role, (node, score, choice): Place) {
-        let (now, mut epoch) = (self.state.index, Epoch(0));
+        let (now, mut epoch, named) = (self.state.index, Epoch(0), choice == Choice::Named);
         self.edit(id, |agent| {
             let index = agent.copy(node).map_or(now, |copy| copy.index);
             agent.copies.retain(|(host, _)| *host != node);
@@ -200,6 +201,7 @@ impl ClusterGroup {
             if role == Role::Holder {
                 (agent.epoch, agent.told_pending) = (agent.epoch.next(), false);
             }
+            agent.pinned = if role == Role::Standby { agent.pinned } else { named };
             epoch = agent.epoch;
         });
         self.decisions.push(Decision::Placed { agent: id, node, role, epoch, choice });

@@ -145,3 +145,30 @@ fn agents_that_no_node_fits_cost_no_work_until_a_node_gets_room() {
     run(&mut group, None).unwrap_err();
     assert_eq!((group.state.due.len(), group.state.waiting.len(), group.next_expiry()), (0, 1_500, None));
 }
+
+#[test]
+fn moves_by_choice_wait_for_all_voters_a_steady_node_a_rested_agent_and_the_move_before() {
+    let (mut group, home, minutes) = (group(9), NodeId(3), |count: u64| Wall(0) + Span::from_secs(60 * count));
+    let mut moving = |time, command: Option<Command>| {
+        let _ = group.execute(group.state.index.next(), time, command);
+        group.state.moving.iter().map(|agent| agent.0).collect::<Vec<_>>()
+    };
+    let up = |deaths| Some(Command::Up(home, Life { deaths, ..Life::default() }));
+    let homely = |name| Spec { data: vec![home], ..spec(name) };
+    moving(minutes(0), Some(Command::Resign(home, Life::default())));
+    moving(minutes(0), Some(Command::Spawn(["a", "b", "c"].map(homely).into())));
+    // The operator puts the first agent on n2.
+    moving(minutes(0), Some(migrate(1, 2)));
+    moving(minutes(0), Some(Command::Report(NodeId(2), FIRST, Fact::Ready(Epoch(1)))));
+    moving(minutes(0), Some(Command::Report(NodeId(1), FIRST, Fact::Quiesced(Epoch(1)))));
+    moving(minutes(0), up(1));
+    assert_eq!(moving(minutes(11), None), [0; 0], "the first scheduler moves nothing");
+    moving(minutes(11), up(2));
+    assert_eq!(moving(minutes(15), Some(Command::Knows(home, Version::BALANCING))), [0; 0], "n3 is not steady");
+    assert_eq!(moving(minutes(16), None), [2], "a1 stays where the operator put it, and a3 waits for a2");
+    assert_eq!(moving(minutes(17), None), [3], "the move of a2 is aborted");
+    moving(minutes(18), None);
+    moving(minutes(18), up(3));
+    assert_eq!(moving(minutes(26), None), [0; 0], "both rest");
+    assert_eq!(moving(minutes(27), None), [2]);
+}

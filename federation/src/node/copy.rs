@@ -115,6 +115,14 @@ impl AgentCopy {
         self.drive(cx);
     }
 
+    /// A standby takes the next epoch if the holder seems `dead`. The rule `decide-by-log` keeps that list empty.
+    pub(super) fn take_over(&mut self, dead: &[NodeId], cx: &mut Context) {
+        let Assignment { role, epoch, holder, .. } = self.assignment;
+        if role == Role::Standby && holder.is_some_and(|holder| dead.contains(&holder)) {
+            self.assign(Assignment { role: Role::Holder, epoch: epoch.next(), ..self.assignment.clone() }, cx);
+        }
+    }
+
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
         // A client that asks again no longer waits for its earlier request.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);

@@ -30,6 +30,8 @@ pub(super) enum Topic {
     Health(NodeId),
     /// The node's own `Resign`.
     Resign,
+    /// The node's own `Knows`.
+    Version,
     /// The report of a chore.
     Done(Chore),
     /// An agent's history.

@@ -28,7 +28,7 @@ use crate::detector::{Detector, Verdict};
 use crate::join::Application;
 use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
-use crate::types::{AgentId, Life, decode};
+use crate::types::{AgentId, Life, Version, decode};
 use copy::{AgentCopy, Context};
 use lead::Leadership;
 use link::{Link, Topic};
@@ -68,6 +68,8 @@ enum Standing {
 #[derive(Clone, Debug)]
 pub struct Node {
     config: Config,
+    /// The latest version of the scheduler that its program knows. Only a simulation runs older programs.
+    pub(crate) program: Version,
     life: Life,
     standing: Standing,
     lease_end: Mono,
@@ -92,6 +94,7 @@ impl Node {
     #[must_use]
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
+            program: Version::LATEST,
             life: Life { start, deaths: 0 },
             standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
             lease_end: now,
@@ -141,8 +144,12 @@ impl Node {
         self.detect(now, out);
         self.check_reach(now, out);
         self.renew(now, out);
+        let dead = if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.judged.clone() };
         let (copies, mut cx) = self.context(now, out);
-        copies.values_mut().for_each(|copy| copy.tick(&mut cx));
+        for copy in copies.values_mut() {
+            copy.take_over(&dead, &mut cx);
+            copy.tick(&mut cx);
+        }
     }
 
     /// Handles a message. For a client's request `from` does not matter.
@@ -183,7 +190,8 @@ impl Node {
                 }
                 Some((Topic::Chore(chore), _, answer)) => self.on_chore(now, chore, &answer, out),
                 Some((Topic::Reach, ..)) => self.on_reached(now, out),
-                Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Done(_), ..)) | None => {}
+                Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
+                | None => {}
             },
         }
     }
@@ -265,6 +273,9 @@ impl Node {
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
         self.do_chores(now, &view.chores, out);
+        if view.knows.is_some_and(|known| known < self.program) && !view.quarantined {
+            self.link.command(now, Topic::Version, &Command::Knows(self.config.id, self.program), out);
+        }
 
         let (copies, mut cx) = self.context(now, out);
         let mut former = core::mem::take(copies);

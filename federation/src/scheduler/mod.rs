@@ -8,7 +8,7 @@
 //!
 //! [`Board::explain`] judges each node and is the definition. [`Board::choose`] gives the same answer from an index.
 //!
-//! Left out: preemption, and moves that only improve the balance.
+//! Left out: preemption.
 
 #[cfg(test)]
 mod tests;
@@ -116,6 +116,16 @@ pub struct Score {
 }
 
 impl Score {
+    fn of(id: NodeId, node: &Candidate, demand: &Demand) -> Self {
+        Self {
+            copies_in_zone: demand.zones.iter().filter(|zone| **zone == node.profile.zone).count() as u32,
+            data: DATA * u32::from(demand.data.contains(&id)),
+            zone: ZONE * u32::from(demand.zone == Some(node.profile.zone)),
+            affinity: AFFINITY * u32::from(demand.related.contains(&id)),
+            load: node.load(),
+        }
+    }
+
     /// The sum of the four scores.
     #[must_use]
     pub fn total(self) -> u32 {
@@ -190,13 +200,13 @@ impl Board {
         if !node.free.covers(demand.need) {
             return Err(Filtered::Full);
         }
-        Ok(Score {
-            copies_in_zone: demand.zones.iter().filter(|zone| **zone == node.profile.zone).count() as u32,
-            data: DATA * u32::from(demand.data.contains(&id)),
-            zone: ZONE * u32::from(demand.zone == Some(node.profile.zone)),
-            affinity: AFFINITY * u32::from(demand.related.contains(&id)),
-            load: node.load(),
-        })
+        Ok(Score::of(id, node, demand))
+    }
+
+    /// The score that a node would get for the copy that it has.
+    #[must_use]
+    pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
+        self.get(id).map(|node| Score::of(id, &Candidate { free: node.free.more(demand.need), ..node }, demand))
     }
 
     /// Judges every node.

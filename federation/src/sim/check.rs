@@ -9,6 +9,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
+use super::restraint::Restraint;
 use crate::agent::{Answer, Runtime, State};
 use crate::cluster::{Agent, Cluster, Health, Role};
 use crate::data::{Command, DataGroup, Load, Operation, Record};
@@ -72,6 +73,9 @@ pub enum Invariant {
     /// A node in quarantine changes no history.
     #[error("the data group takes no command of a node that it knows to be in quarantine")]
     Banned,
+    /// A zone that flaps draws no agents in.
+    #[error("moves by choice keep their limits")]
+    Restraint,
 }
 
 /// One agent's accepted records.
@@ -113,6 +117,7 @@ pub(super) struct Checker {
     owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
     models: BTreeMap<AgentId, Model>,
     banned: BTreeSet<NodeId>,
+    restraint: Restraint,
     /// Each request, with the latest record that any client had seen when it began.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
@@ -120,8 +125,19 @@ pub(super) struct Checker {
 impl Checker {
     pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
-        let (owners, models, banned, requests) = Default::default();
-        Self { runtime, cluster, invited, broken: None, digests: Default::default(), owners, models, banned, requests }
+        let (owners, models, banned, restraint, requests) = Default::default();
+        Self {
+            runtime,
+            cluster,
+            invited,
+            broken: None,
+            digests: Default::default(),
+            owners,
+            models,
+            banned,
+            restraint,
+            requests,
+        }
     }
 
     pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
@@ -152,6 +168,8 @@ impl Checker {
             let dropped = self.models.get(id).is_some_and(|model| model.dropped);
             self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
         }
+        let rush = self.restraint.applied(&before, cluster);
+        self.require(rush.is_none(), Invariant::Restraint, || rush.unwrap_or_default());
         let free = self.check_capacity(cluster);
         for (id, agent) in &cluster.agents {
             let earlier = before.agents.get(id);
@@ -180,6 +198,10 @@ impl Checker {
             return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }
         let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
+        let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
+        self.require(owns || operation != Operation::Acquire, Invariant::OneOwner, || {
+            format!("{node} acquires {epoch} of {agent}, which the log has not given to it")
+        });
         let model = self.models.entry(agent).or_default();
         let mut state = model.state(model.last()).unwrap_or_default();
         match operation {

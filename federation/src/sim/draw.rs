@@ -52,7 +52,7 @@ impl Dice {
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
-        match self.number(1, 45) {
+        match self.number(1, 50) {
             1..=6 => Action::Crash(node, self.length()),
             7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
@@ -67,6 +67,8 @@ impl Dice {
                 let lasts = self.millis(3_000, 9_000);
                 Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
             }
+            46..=48 => Action::Skip(Span::from_secs(self.pick([60, 360, 660, 660]))),
+            49..=50 => Action::Upgrade(node),
             // n1 issues the tokens.
             39 if node.0 > 1 => Action::Quarantine(node),
             _ => Action::Join { stolen: self.one_in(4) },
@@ -121,6 +123,7 @@ pub fn heavy(seed: u64) -> Script {
             (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
         ],
         sessions,
+        old: if dice.one_in(4) { Nodes::of(&[1, nodes]) } else { Nodes(0) },
         steps,
         promise: None,
     }

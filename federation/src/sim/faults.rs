@@ -4,7 +4,7 @@ use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span};
 
 use super::machine::{Machine, Packet};
-use super::script::{Action, FOREVER, Script, When};
+use super::script::{Action, FOREVER, Nodes, Script, When};
 use super::tell::Line;
 use super::world::{Due, OUTSIDE, World};
 use crate::cluster::Command;
@@ -75,6 +75,7 @@ impl World<'_> {
         let lasts = match action {
             Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
             Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
+            Action::Upgrade(_) | Action::Skip(_) => Span::from_secs(1),
             Action::Disturb(_)
             | Action::Jump(..)
             | Action::Migrate(..)
@@ -116,6 +117,16 @@ impl World<'_> {
             Action::Join { stolen } => self.join(stolen),
             Action::End(agent) => self.operate(&Command::End(agent)),
             Action::Leave(node) => self.operate(&Command::Leave(node)),
+            Action::Upgrade(node) => {
+                self.old.0 &= !Nodes::of(&[node.0]).0;
+                if self.machine(node).and_then(|machine| machine.node.take()).is_some() {
+                    self.at(now, Due::Start(node));
+                }
+            }
+            Action::Skip(span) => self
+                .machines
+                .iter_mut()
+                .for_each(|machine| machine.wall_offset = machine.wall_offset.saturating_add_unsigned(span.0)),
         }
     }
 
@@ -145,7 +156,7 @@ impl World<'_> {
     fn join(&mut self, stolen: bool) {
         let (node, issuer) = (NodeId(self.machines.len() as u32 + 1), NodeId(1));
         let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
-        let expires = first.now(self.now).wall + Span::from_secs(3_600);
+        let expires = first.now(self.now).wall + Span::from_secs(12 * 3_600);
         let grant = Grant { cluster: self.genesis.id(), issuer, expires, permissions: Permissions::ALL };
         let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
         let token = Token::issue(grant, &signer(issuer), secret);

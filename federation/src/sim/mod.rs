@@ -12,6 +12,7 @@ mod faults;
 mod machine;
 pub mod measure;
 pub mod named;
+mod restraint;
 pub mod script;
 mod tell;
 #[cfg(test)]
@@ -153,6 +154,8 @@ coverage! {
     resigned,
     /// Requests that were refused, because a session had expired.
     expired,
+    /// Moves that the scheduler began by choice.
+    moves_by_choice,
 }
 
 impl Coverage {
@@ -176,10 +179,12 @@ impl Coverage {
                 Decision::Done(Chore::Drop(_)) => &mut self.ended,
                 Decision::Departed(_, Departure::Left) => &mut self.left,
                 Decision::Resigned(_) => &mut self.resigned,
+                Decision::Rebalanced(..) => &mut self.moves_by_choice,
                 Decision::Up(..)
                 | Decision::Placed { .. }
                 | Decision::Reported(..)
                 | Decision::Ended(_)
+                | Decision::Upgraded(_)
                 | Decision::Done(Chore::Ban(_))
                 | Decision::Departed(_, Departure::Leaving) => return,
             },

@@ -1,4 +1,4 @@
-//! The written scripts: four examples, and the witness of each rule.
+//! The written scripts: the examples, and the witness of each rule.
 //!
 //! All begin alike. n1 to n3 vote in both groups and host nothing. n4 to n6 host, one in each zone. The counter a1 runs
 //! on n4, with one client that writes and one that reads.
@@ -20,7 +20,8 @@ const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
-pub const EXAMPLES: [&str; 4] = ["host-lost", "zone-lost", "live-move", "target-lost"];
+pub const EXAMPLES: [&str; 7] =
+    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns"];
 
 /// The example of this name, or the witness of the rule of this name.
 #[must_use]
@@ -36,6 +37,9 @@ pub fn script(name: &str) -> Option<Script> {
         "target-lost" => {
             with([live, (When::Step(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
         }
+        "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
+        "agent-ends" => with([at(3_000, Action::End(AGENT))]),
+        "host-returns" => host_returns(),
         _ => witness(name.parse().ok()?).0,
     })
 }
@@ -65,7 +69,9 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         }
         Rule::LeaseFromSend => {
             let late = delay(3_000, VOTERS, &[4], Traffic::Views, 2_500, 6_000);
-            (with([cut(3_000, Traffic::Probes, 6_000), late]), Invariant::OneReader)
+            // A write would show the host that it is fenced.
+            let clients = vec![(AGENT, 1_000_000)];
+            (Script { clients, ..with([cut(3_000, Traffic::Probes, 6_000), late]) }, Invariant::OneReader)
         }
         Rule::ClockPerRead => (with([pause(3_000, SOURCE, 5_000)]), Invariant::OneReader),
         Rule::ConfirmByIndex => {
@@ -117,6 +123,15 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
         }
         Rule::BanInData => (with([at(3_000, Action::Quarantine(SOURCE))]), Invariant::Banned),
+        Rule::NoRushBack => (host_returns(), Invariant::Restraint),
+        Rule::SchedulerVersion => {
+            let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
+            (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
+        }
+        Rule::DecideByLog => {
+            let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
+            (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
+        }
     }
 }
 
@@ -144,6 +159,12 @@ fn end_during_move() -> Script {
     ])
 }
 
+/// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.
+fn host_returns() -> Script {
+    let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
+    with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
+}
+
 /// The common beginning, without steps.
 pub(super) fn calm() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
@@ -158,6 +179,7 @@ pub(super) fn calm() -> Script {
         drift: false,
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        old: Nodes(0),
         sessions: MAX_SESSIONS,
         steps: Vec::new(),
         promise: None,

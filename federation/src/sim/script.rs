@@ -35,6 +35,8 @@ pub struct Script {
     pub agents: Vec<Spec>,
     /// Each client's agent, and how many of a million requests are reads.
     pub clients: Vec<(AgentId, u32)>,
+    /// The nodes whose program knows only the first scheduler, until their [`Action::Upgrade`].
+    pub old: Nodes,
     /// The most sessions of one agent.
     pub sessions: usize,
     /// The faults and the operator's commands.
@@ -154,4 +156,8 @@ pub enum Action {
     End(AgentId),
     /// The operator takes a node out.
     Leave(NodeId),
+    /// A node restarts at once, with the latest program.
+    Upgrade(NodeId),
+    /// All wall clocks advance by this much. It stands for a long calm time.
+    Skip(Span),
 }

@@ -60,6 +60,8 @@ impl Display for Action {
             Self::Join { stolen: true } => f.write_str("a new node asks to join, with a token whose secret it lacks"),
             Self::End(agent) => write!(f, "the operator ends {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
+            Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
+            Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }
     }
 }
@@ -148,6 +150,8 @@ impl Display for Decision {
             Self::Done(chore) => write!(f, "the data group knows that {chore}"),
             Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
             Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
+            Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
+            Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
             Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
         }
     }

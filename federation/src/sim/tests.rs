@@ -57,6 +57,9 @@ fn the_time_line_of_each_example_says_why_the_agent_went_where() {
         "a1 goes to n5 in epoch 2: its standby is there",
         "n4 has a copy already",
         "the target is lost",
+        "n4 has left",
+        "the data group knows that a1 has ended",
+        "a1 moves by choice: another node scores 1000 more",
     ];
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
         let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });

@@ -15,7 +15,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
+use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
@@ -23,7 +23,7 @@ use crate::data::DataGroup;
 use crate::detector::Probe;
 use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
-use crate::types::{decode, encode};
+use crate::types::{Version, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
@@ -57,6 +57,8 @@ pub(super) struct World<'a> {
     pub steps: Vec<Option<(When, Action)>>,
     /// Each disturbance with its end.
     pub disturbances: Vec<(Disturbance, Time)>,
+    /// The nodes that have not been upgraded.
+    pub old: Nodes,
     /// The end of the last fault.
     pub calm: Time,
     pub coverage: Coverage,
@@ -95,6 +97,7 @@ impl<'a> World<'a> {
             observer,
             steps: script.steps.iter().copied().map(Some).collect(),
             disturbances: Vec::new(),
+            old: script.old,
             calm: Time(0),
             coverage: Coverage::default(),
             lines: Vec::new(),
@@ -192,9 +195,14 @@ impl<'a> World<'a> {
     }
 
     fn start(&mut self, node: NodeId) {
-        let (now, seed, blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
+        if let [Observed::Cluster(group, _), _] = &mut blank {
+            group.program = program;
+        }
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
+        machine.node.iter_mut().for_each(|node| node.program = program);
         (machine.paused, machine.wake) = ((now, false), Some(now));
         self.at(now, Due::Wake(node));
     }

@@ -60,6 +60,9 @@ pub struct Point {
     pub detection: Span,
     /// The false verdicts in the whole time.
     pub false_verdicts: u64,
+    /// The pauses of the watched node that lasted longer than `detection`. Until its end such a pause looks like a
+    /// crash, so no detector of this speed can expect fewer false verdicts.
+    pub long_pauses: u64,
 }
 
 /// Episodes that begin at drawn times. Each has a severity from 0 to 999.
@@ -99,6 +102,23 @@ fn spell(rng: &mut Rng) -> Span {
 fn pause(rng: &mut Rng) -> Span {
     let root = (0..3).map(|_| 1 + rng.below(1_000_000)).max().unwrap_or(1);
     Span(50_000 * 1_000_000_000_000 / (root * root)).min(Span::from_secs(10))
+}
+
+fn pauses() -> Episodes {
+    Episodes::new(2, 60, pause)
+}
+
+/// Counts the pauses that last longer than `least`, in a run of this length.
+fn long_pauses(least: Span, length: Span) -> u64 {
+    let (mut pauses, mut count) = (pauses(), 0);
+    loop {
+        pauses.at(pauses.current.1);
+        let (start, end, _) = pauses.current;
+        if start.0 >= length.0 {
+            return count;
+        }
+        count += u64::from(end - start > least);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -207,7 +227,7 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
         rng: Rng::new(5, 0),
         links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, spell)).collect(),
         uplink: Episodes::new(1, 1_800, spell),
-        pauses: Episodes::new(2, 60, pause),
+        pauses: pauses(),
         flights: BinaryHeap::new(),
     };
     let (tick, gossips, mut trials) = (timing.tick(), method == Method::PhiGossip, Rng::new(5, 3));
@@ -235,12 +255,24 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
             detection = (detection.0 + (time - now).0, detection.1 + 1);
         }
     }
-    Point { detection: Span(detection.0 / u64::max(detection.1, 1)), false_verdicts }
+    let detection = Span(detection.0 / u64::max(detection.1, 1));
+    Point { detection, false_verdicts, long_pauses: long_pauses(detection, length) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_pause_in_eight_lasts_four_times_the_shortest() {
+        let count = |millis| long_pauses(Span::from_millis(millis), Span::from_secs(100 * 3_600));
+        assert!(
+            (5_800..6_200).contains(&count(49)) && (650..850).contains(&count(200)),
+            "{} {}",
+            count(49),
+            count(200)
+        );
+    }
 
     #[test]
     fn at_no_longer_a_time_to_detect_our_detector_errs_less_than_a_fixed_timeout() {

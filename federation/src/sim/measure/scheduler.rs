@@ -1,5 +1,7 @@
 //! A load for the scheduler. The caller holds the clock.
 
+use core::fmt::Display;
+
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Wall};
@@ -63,6 +65,40 @@ impl Load {
     }
 }
 
+/// An SVG picture with logarithmic scales. A row has the number of agents, the milliseconds in the state machine, and
+/// those of the scheduler alone.
+#[must_use]
+pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
+    const TITLE: &str = "Milliseconds to place all agents, with ten agents a node";
+    let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
+    let (low, high) = (decades().fold(0.0, f64::min).floor(), decades().fold(2.0, f64::max).ceil());
+    let x = |agents: u32| 56.0 + 440.0 * (f64::from(agents).log10() - 2.9) / 1.8;
+    let y = |ms: f64| 280.0 - 240.0 * (ms.max(0.001).log10() - low) / (high - low);
+    let text = |x: f64, y: f64, anchor: &str, fill: &str, words: &dyn Display| {
+        format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}" fill="{fill}">{words}</text>"#)
+    };
+    let mut parts = vec![
+        format!(r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 520 340" role="img" aria-label="{TITLE}">"#),
+        r#"<style>text{font:12px sans-serif}</style><rect width="520" height="340" fill="white"/>"#.into(),
+        text(56.0, 28.0, "start", "#444", &TITLE),
+        text(276.0, 318.0, "middle", "#444", &"agents"),
+    ];
+    for ms in (low as i32..=high as i32).map(|decade| 10_f64.powi(decade)) {
+        parts.push(format!(r##"<path stroke="#ddd" d="M56 {:.1}h440"/>"##, y(ms)));
+        parts.push(text(50.0, y(ms) + 4.0, "end", "#444", &ms));
+    }
+    parts.extend(rows.iter().map(|(agents, _)| text(x(*agents), 298.0, "middle", "#444", agents)));
+    for (line, name, colour) in [(0, "in the state machine", "#b4451f"), (1, "scheduler alone", "#1f6fb4")] {
+        let dots = || rows.iter().map(|(agents, times)| (x(*agents), y(times[line])));
+        let points: Vec<String> = dots().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
+        parts.push(format!(r#"<polyline fill="none" stroke="{colour}" points="{}"/>"#, points.join(" ")));
+        parts.extend(dots().map(|(x, y)| format!(r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="{colour}"/>"#)));
+        parts.push(text(66.0, 58.0 + 16.0 * line as f64, "start", colour, &name));
+    }
+    parts.push(r##"<rect fill="none" stroke="#888" x="56" y="40" width="440" height="240"/></svg>"##.into());
+    parts.join("\n") + "\n"
+}
+
 fn apply(group: &mut ClusterGroup, command: Option<Command>) {
     // A refusal shows in the number of placed agents.
     let _ = group.execute(group.state().index.next(), Wall(0), command);
@@ -74,5 +110,11 @@ mod tests {
     fn both_ways_place_every_agent() {
         let mut load = super::Load::new(110, 1_100);
         assert_eq!((load.schedule(), load.spawn()), (1_100, 1_100));
+    }
+
+    #[test]
+    fn the_picture_gives_each_decade_the_same_height() {
+        let picture = super::picture(&[(1_000, [10.0, 1.0]), (10_000, [100.0, 10.0])]);
+        assert!(picture.contains("80.4,160.0 324.9,40.0") && picture.contains("80.4,280.0 324.9,160.0"), "{picture}");
     }
 }

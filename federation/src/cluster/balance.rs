@@ -1,0 +1,78 @@
+//! When does an agent move although nothing is wrong?
+//!
+//! A node that returns gets only new and pending agents. From time to time the scheduler looks whether a holder has a
+//! much better node. It waits long before it trusts that node, because a zone that flaps would draw agents in and lose
+//! them again.
+//!
+//! All replicas must run the same scheduler on each entry, also while their programs are replaced one by one. So its
+//! version is part of the state, and it rises when all voters have said that they know a later one.
+
+use quorumscope_core::types::{NodeId, Span, Wall};
+
+use super::apply::require;
+use super::settle::{MAX_PLACEMENTS, Place};
+use super::{Agent, ClusterGroup, Decision, Mode, Reason, Refusal, Role};
+use crate::rules::Rule;
+use crate::types::{AgentId, Version};
+
+/// A move by choice must raise the score by this much.
+const LEAST_GAIN: u32 = 200;
+/// Its target has been up, without a suspicion, for this much log time.
+pub const STEADY: Span = Span::from_secs(5 * 60);
+/// Its agent has had its epoch for this much log time.
+pub const REST: Span = Span::from_secs(10 * 60);
+/// It begins only while fewer than one agent in so many move, or none.
+pub const AGENTS_PER_MOVE: usize = 50;
+/// The time between two looks. Each takes the next [`MAX_PLACEMENTS`] agents.
+const ROUND: Span = Span::from_secs(10);
+
+impl ClusterGroup {
+    pub(super) fn on_knows(&mut self, node: NodeId, version: Version) -> Result<(), Refusal> {
+        let known = self.state.knows.get_mut(&node).ok_or(Refusal::Outdated)?;
+        require(version > *known)?;
+        *known = version;
+        if let Some(least) = self.state.knows.values().copied().min().filter(|least| *least > self.state.scheduler) {
+            self.state.scheduler = least;
+            self.decisions.push(Decision::Upgraded(least));
+        }
+        Ok(())
+    }
+
+    /// The log time of the next look, if the scheduler moves agents by choice.
+    pub(super) fn next_round(&self) -> Option<Wall> {
+        let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.program };
+        (version >= Version::BALANCING && !self.state.agents.is_empty()).then_some(self.state.round.0)
+    }
+
+    pub(super) fn rebalance(&mut self) {
+        if !self.state.due.is_empty() || self.next_round().is_none_or(|round| self.state.log_time < round) {
+            return;
+        }
+        let next = self.state.agents.range(self.state.round.1..).take(MAX_PLACEMENTS + 1);
+        let ids: Vec<AgentId> = next.map(|(id, _)| *id).collect();
+        self.state.round = (self.state.log_time + ROUND, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
+        let most = (self.state.agents.len() / AGENTS_PER_MOVE).max(1);
+        for id in ids.into_iter().take(MAX_PLACEMENTS) {
+            if self.state.moving.len() >= most && self.rules.on(Rule::NoRushBack) {
+                self.state.round.1 = id;
+                return;
+            }
+            if let Some((gain, place)) = self.state.agents.get(&id).and_then(|agent| self.better_place(agent)) {
+                self.decisions.push(Decision::Rebalanced(id, gain));
+                self.begin_move(id, place, Mode::Live, Reason::Balance);
+            }
+        }
+    }
+
+    /// The scheduler's choice for the holder, with its gain, if that is worth a move.
+    fn better_place(&self, agent: &Agent) -> Option<(u32, Place)> {
+        let waited = |since: Wall, span: Span| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
+        let holder =
+            agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, REST))?;
+        let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;
+        let place @ (node, score, _) = self.choose(&self.board, agent, Role::Target)?;
+        let gain = score.total().saturating_sub(present.total());
+        let steady = waited(self.state.members.get(&node)?.up_at, STEADY);
+        (steady && gain >= LEAST_GAIN && score.copies_in_zone <= present.copies_in_zone).then_some((gain, place))
+    }
+}
