@@ -3,6 +3,8 @@
 //! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
 //! runs which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
 //!
+//! [`shard`] partitions keys and values over many groups. It shares only helpers with the rest.
+//!
 //! Each layer imports only the layers before it.
 //!
 //! 1. [`types`] and [`rules`].
@@ -22,6 +24,7 @@ pub mod join;
 pub mod node;
 pub mod rules;
 pub mod scheduler;
+pub mod shard;
 pub mod sim;
 pub mod topology;
 pub mod types;

@@ -39,6 +39,7 @@ macro_rules! rules {
         }
     };
 }
+pub(crate) use rules;
 
 rules! {
     /// A silence that raised a doubt is learnt as the longest silence that raises none.

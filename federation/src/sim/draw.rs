@@ -10,22 +10,22 @@ use crate::node::Step;
 use crate::topology::Topology;
 use crate::types::{AgentId, Zone};
 
-struct Dice(Rng);
+pub(crate) struct Dice(pub Rng);
 
 impl Dice {
-    fn number(&mut self, low: u32, high: u32) -> u32 {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
         low + self.0.below((high - low + 1).into()) as u32
     }
 
-    fn one_in(&mut self, count: u32) -> bool {
+    pub fn one_in(&mut self, count: u32) -> bool {
         self.number(1, count) == 1
     }
 
-    fn millis(&mut self, low: u64, high: u64) -> Span {
+    pub fn millis(&mut self, low: u64, high: u64) -> Span {
         self.0.span((Span::from_millis(low), Span::from_millis(high)))
     }
 
-    fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
         choices[self.0.below(N as u64) as usize]
     }
 
@@ -34,7 +34,7 @@ impl Dice {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
-    fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
         use Traffic::{Any, Commands, Control, Data, Probes, Views};
         let all = (2 << nodes) - 1;
         let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };

@@ -238,7 +238,7 @@ impl Machine {
 }
 
 /// Snapshots are frequent, so that short runs restore and transfer them.
-fn settings(voters: &[NodeId]) -> raft::Config {
+pub(crate) fn settings(voters: &[NodeId]) -> raft::Config {
     raft::Config {
         election_timeout: (Span::from_millis(300), Span::from_millis(600)),
         heartbeat: Span::from_millis(100),

@@ -12,6 +12,7 @@ mod faults;
 mod machine;
 pub mod measure;
 pub mod named;
+pub(crate) mod network;
 pub mod script;
 mod tell;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use bytes::Bytes;
 use quorumscope_core::types::{Digest, Time};
 
 pub use check::Invariant;
+pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
 
@@ -88,7 +90,7 @@ pub struct Report {
     pub lines: Vec<(Time, Line)>,
 }
 
-macro_rules! coverage {
+macro_rules! counters {
     ($(#[doc = $doc:literal] $counter:ident,)*) => {
         /// Counters that show that a sweep was not idle.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,8 +112,9 @@ macro_rules! coverage {
         }
     };
 }
+pub(crate) use counters;
 
-coverage! {
+counters! {
     /// Simulated events.
     events,
     /// Answers that reached their client.

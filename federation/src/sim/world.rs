@@ -15,6 +15,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
+use super::network::Network;
 use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
@@ -173,19 +174,10 @@ impl<'a> World<'a> {
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
-        let mut arrival = self.now + self.rng.span(self.script.latency);
-        for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
-            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
-            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic(&packet)) {
-                let Some(delay) = fault.delay else { return };
-                arrival = arrival + delay;
-            }
-        }
-        if self.now < self.calm && self.rng.chance_ppm(self.script.loss_ppm.saturating_mul(2)) {
-            if self.rng.below(2) == 0 {
-                return;
-            }
-            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+        let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
+        let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
+        let Some((arrival, echo)) = network.arrival(&mut self.rng, from, to, traffic(&packet)) else { return };
+        if let Some(echo) = echo {
             self.at(echo, Due::Packet(from, to, packet.clone()));
         }
         self.at(arrival, Due::Packet(from, to, packet));

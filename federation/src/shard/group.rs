@@ -1,0 +1,110 @@
+//! The state machine of every group: a store, and in the global group the map.
+
+use bytes::Bytes;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::executor::Machine;
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, LogIndex};
+
+use super::store::Store;
+use super::{Answer, Command, GroupId, Map, MoveId, Query, Range, Settings, Usage};
+use crate::types::{decode, digest, encode};
+
+/// A replica's state of one group.
+#[derive(Clone, Debug)]
+pub struct Group {
+    settings: Settings,
+    pub(super) store: Store,
+    map: Option<Map>,
+}
+
+impl Group {
+    /// The state before the first entry.
+    #[must_use]
+    pub fn new(id: GroupId, settings: Settings) -> Self {
+        let map = Map::new(settings.shards);
+        let store = match id {
+            GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
+            GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
+        };
+        Self { settings, store, map: (id == GroupId::Global).then_some(map) }
+    }
+
+    /// The map, in the global group.
+    #[must_use]
+    pub fn map(&self) -> Option<&Map> {
+        self.map.as_ref()
+    }
+
+    /// What the group holds.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        self.store.usage()
+    }
+
+    /// Equal states have equal digests.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        digest(&(&self.store, &self.map))
+    }
+
+    /// Applies the command at this index of the log.
+    pub fn execute(&mut self, index: LogIndex, command: Command) -> Answer {
+        let (store, settings) = (&mut self.store, &self.settings);
+        match (command, &mut self.map) {
+            (Command::Write(write), _) => store.write(write, settings),
+            (Command::Expect(id, range), _) => store.expect(id, range),
+            (Command::Freeze(id, range), _) => store.freeze(id, range),
+            (Command::Install(id, chunk), _) => store.install(id, *chunk, settings),
+            (Command::Refuse(id), _) => store.refuse(id),
+            (Command::Release(id, verdict), _) => store.release(id, verdict),
+            (Command::Open, Some(_)) => Answer::Opened(index),
+            (Command::Split(at), Some(map)) => {
+                map.split(at).map_or_else(Answer::Refused, |()| Answer::Map(map.clone()))
+            }
+            (Command::Move(slot, to), Some(map)) => {
+                map.order(MoveId(index.0), slot, to).map_or_else(Answer::Refused, Answer::Ordered)
+            }
+            (Command::Record(id, verdict), Some(map)) => map.record(id, verdict),
+            (Command::Finish(id), Some(map)) => map.finish(id),
+            (
+                Command::Open | Command::Split(_) | Command::Move(..) | Command::Record(..) | Command::Finish(_),
+                None,
+            ) => Answer::Malformed,
+        }
+    }
+
+    /// Answers a read.
+    #[must_use]
+    pub fn query(&self, query: Query) -> Answer {
+        match query {
+            Query::Get(key) => self.store.get(key),
+            Query::Map => self.map.clone().map_or(Answer::Malformed, Answer::Map),
+            Query::Export(id, from) => self.store.export(id, from, &self.settings),
+        }
+    }
+}
+
+impl Machine for Group {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        (entry.kind == EntryKind::Command).then(|| {
+            let answer = decode(&entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
+            Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&answer) }
+        })
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        encode(&decode(query).map_or(Answer::Malformed, |query| self.query(query)))
+    }
+
+    fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        (self.digest(), encode(&(&self.store, &self.map)))
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        (self.store, self.map) = decode(&snapshot.data).ok_or(NotAState)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,232 @@
+//! Which keys does a group serve, and how does it hand a range over?
+//!
+//! A group serves a slot from its first state or from the last chunk of a move, until a `Freeze`. The source freezes
+//! before it exports, and thaws only after the target's log has refused. So at most one group serves a slot.
+//!
+//! The map gives a group one move at a time, with rising numbers. The group remembers its part in the latest one, and
+//! ignores the steps of all earlier ones.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::sessions::Sessions;
+use super::{
+    Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict, Write, Written,
+};
+
+/// What a key or a session costs beside its text. It bounds the number of empty values too.
+const ITEM_BYTES: u64 = 64;
+
+type Place = (Slot, String);
+
+/// The group's part in its latest move.
+#[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
+enum Part {
+    /// As the source, it has nothing left to do.
+    #[default]
+    Released,
+    /// As the source, it keeps this range unchanged.
+    Frozen(Range),
+    /// As the target, it has the range up to the cursor.
+    Receiving(Range, Cursor),
+    /// As the target, it has decided.
+    Decided(Verdict),
+}
+
+#[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
+pub(super) struct Store {
+    /// Sorted. The group serves the slots from the first to the second, from the third to the fourth, and so on.
+    edges: Vec<Slot>,
+    /// The keys that it serves, and those of a range that is frozen or arriving.
+    pub keys: BTreeMap<Place, Value>,
+    bytes: u64,
+    pub revision: u64,
+    sessions: Sessions,
+    latest: MoveId,
+    part: Part,
+}
+
+impl Store {
+    pub fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
+        let mut store = Self::default();
+        ranges.into_iter().for_each(|range| store.toggle(range));
+        store
+    }
+
+    pub fn serves(&self, slot: Slot) -> bool {
+        self.edges.partition_point(|edge| *edge <= slot) % 2 == 1
+    }
+
+    pub fn served(&self) -> impl Iterator<Item = Range> {
+        self.edges.as_chunks().0.iter().map(|&[start, end]| Range { start, end })
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage { keys: self.keys.len() as u64, bytes: self.bytes }
+    }
+
+    pub fn get(&self, key: String) -> Answer {
+        let slot = Slot::of(&key);
+        if self.serves(slot) { Answer::Value(self.keys.get(&(slot, key)).cloned()) } else { Answer::NotHere }
+    }
+
+    /// The sender's map may be old, and a `Freeze` may precede the write in the log. So the check is here.
+    pub fn write(&mut self, Write { key, value, request }: Write, settings: &Settings) -> Answer {
+        let place = (Slot::of(&key), key);
+        if !self.serves(place.0) && !settings.off.has(Rule::CheckAtApply) {
+            return Answer::NotHere;
+        }
+        if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number)) {
+            return answer;
+        }
+        let value = value.map(|bytes| Value { bytes, revision: self.revision + 1 });
+        let size = |value: Option<&Value>| value.map_or(0, |value| size(&place, value));
+        let (old, new) = (size(self.keys.get(&place)), size(value.as_ref()));
+        let written = if new > old && self.bytes - old + new > settings.group_bytes {
+            Written::Full
+        } else {
+            (self.revision, self.bytes) = (self.revision + 1, self.bytes - old + new);
+            let before = match value {
+                Some(value) => self.keys.insert(place, value),
+                None => self.keys.remove(&place),
+            };
+            Written::Done { revision: self.revision, existed: before.is_some() }
+        };
+        if let Some((session, number)) = request {
+            self.sessions.remember(session, (number, written), settings.sessions);
+        }
+        Answer::Written(written)
+    }
+
+    pub fn freeze(&mut self, id: MoveId, range: Range) -> Answer {
+        if id > self.latest {
+            (self.latest, self.part) = (id, Part::Frozen(range));
+            self.toggle(range);
+        }
+        if self.frozen(id).is_some() { Answer::Frozen } else { Answer::Over }
+    }
+
+    /// The keys do not change while they are frozen. The sessions do, but any later receipt will do for the target.
+    pub fn export(&self, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
+        let Some(range) = self.frozen(id) else { return Answer::Over };
+        let (forgotten, revision) = (self.sessions.forgotten, self.revision);
+        let mut chunk = Chunk { from, keys: Vec::new(), sessions: Vec::new(), forgotten, revision, next: None };
+        chunk.next = self.fill(&mut chunk, range, settings);
+        Answer::Chunk(Box::new(chunk))
+    }
+
+    /// A move may be refused before its `Freeze` arrives. Its number then shuts that `Freeze` out.
+    pub fn release(&mut self, id: MoveId, verdict: Verdict) -> Answer {
+        match (self.frozen(id), verdict) {
+            (Some(range), Verdict::Installed) => self.delete(range),
+            (Some(range), Verdict::Refused) => self.toggle(range),
+            (None, _) => {}
+        }
+        if id >= self.latest {
+            (self.latest, self.part) = (id, Part::Released);
+        }
+        Answer::Released
+    }
+
+    pub fn expect(&mut self, id: MoveId, range: Range) -> Answer {
+        if id > self.latest {
+            (self.latest, self.part) = (id, Part::Receiving(range, Cursor::Key(range.start, String::new())));
+        }
+        self.progress(id)
+    }
+
+    pub fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> Answer {
+        let range = match &self.part {
+            Part::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
+            Part::Receiving(..) | Part::Decided(_) | Part::Frozen(_) | Part::Released => return self.progress(id),
+        };
+        let bytes: u64 = chunk.keys.iter().map(|(place, value)| size(place, value)).sum();
+        if self.bytes + bytes > settings.group_bytes {
+            return self.refuse(id);
+        }
+        self.keys.extend(chunk.keys);
+        (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
+        if !settings.off.has(Rule::SessionsTravel) {
+            // A receipt stays true if the move is refused later.
+            self.sessions.forget_through(chunk.forgotten);
+            for (session, receipt) in chunk.sessions {
+                self.sessions.remember(session, receipt, settings.sessions);
+            }
+        }
+        if chunk.next.is_none() {
+            self.toggle(range);
+        }
+        self.part = chunk.next.map_or(Part::Decided(Verdict::Installed), |next| Part::Receiving(range, next));
+        self.progress(id)
+    }
+
+    pub fn refuse(&mut self, id: MoveId) -> Answer {
+        if id > self.latest {
+            (self.latest, self.part) = (id, Part::Decided(Verdict::Refused));
+        } else if let (true, Part::Receiving(range, _)) = (id == self.latest, &self.part) {
+            self.delete(*range);
+            self.part = Part::Decided(Verdict::Refused);
+        }
+        self.progress(id)
+    }
+
+    /// The target's answer to each step.
+    fn progress(&self, id: MoveId) -> Answer {
+        match &self.part {
+            Part::Receiving(_, cursor) if id == self.latest => Answer::Wants(cursor.clone()),
+            Part::Decided(verdict) if id == self.latest => Answer::Decided(*verdict),
+            Part::Receiving(..) | Part::Decided(_) | Part::Frozen(_) | Part::Released => Answer::Over,
+        }
+    }
+
+    fn frozen(&self, id: MoveId) -> Option<Range> {
+        if let (true, Part::Frozen(range)) = (id == self.latest, &self.part) { Some(*range) } else { None }
+    }
+
+    /// Adds keys, then sessions, until the chunk is full. Returns where the next chunk begins.
+    fn fill(&self, chunk: &mut Chunk, range: Range, settings: &Settings) -> Option<Cursor> {
+        let mut bytes = 0;
+        let first_session = match &chunk.from {
+            Cursor::Session(session) => *session,
+            Cursor::Key(slot, key) => {
+                let keys = self.keys.range((*slot, key.clone())..);
+                for (place, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
+                    if bytes >= settings.chunk_bytes {
+                        return Some(Cursor::Key(place.0, place.1.clone()));
+                    }
+                    bytes += size(place, value);
+                    chunk.keys.push((place.clone(), value.clone()));
+                }
+                Session::default()
+            }
+        };
+        for (session, receipt) in self.sessions.last.range(first_session..) {
+            if bytes >= settings.chunk_bytes {
+                return Some(Cursor::Session(*session));
+            }
+            bytes += ITEM_BYTES;
+            chunk.sessions.push((*session, *receipt));
+        }
+        None
+    }
+
+    /// Begins to serve a range of which it serves no slot, or stops serving one of which it serves all.
+    fn toggle(&mut self, range: Range) {
+        for edge in [range.start, range.end] {
+            match self.edges.binary_search(&edge) {
+                Ok(place) => drop(self.edges.remove(place)),
+                Err(place) => self.edges.insert(place, edge),
+            }
+        }
+    }
+
+    fn delete(&mut self, range: Range) {
+        let keys = self.keys.extract_if((range.start, String::new()).., |(slot, _), _| *slot < range.end);
+        self.bytes = self.bytes.saturating_sub(keys.map(|(place, value)| size(&place, &value)).sum());
+    }
+}
+
+fn size((_, key): &Place, value: &Value) -> u64 {
+    ITEM_BYTES + (key.len() + value.bytes.len()) as u64
+}

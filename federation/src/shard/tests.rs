@@ -1,0 +1,155 @@
+//! The limits and the late messages, on state machines without a log.
+
+use bytes::Bytes;
+use quorumscope_core::types::{LogIndex, Mono, RequestNumber};
+
+use super::*;
+use crate::types::encode;
+
+/// The global group, g1 and g2.
+struct Groups {
+    groups: [Group; 3],
+    index: LogIndex,
+    /// Each command of the movers.
+    sent: Vec<(GroupId, Command)>,
+}
+
+impl Groups {
+    fn new(settings: Settings) -> Self {
+        let groups = [GroupId::Global, GroupId::Shard(1), GroupId::Shard(2)].map(|id| Group::new(id, settings));
+        Self { groups, index: LogIndex::ZERO, sent: Vec::new() }
+    }
+
+    fn of(&mut self, id: GroupId) -> &mut Group {
+        &mut self.groups[if let GroupId::Shard(number) = id { number.into() } else { 0 }]
+    }
+
+    fn execute(&mut self, id: GroupId, command: Command) -> Answer {
+        self.index = self.index.next();
+        let index = self.index;
+        self.of(id).execute(index, command)
+    }
+
+    fn map(&self) -> &Map {
+        self.groups[0].map().unwrap()
+    }
+
+    fn write(&mut self, key: &str, bytes: usize, request: Option<(u64, u64)>) -> Answer {
+        let session = |opened| Session { opened: LogIndex(opened), nonce: 0 };
+        let request = request.map(|(opened, number)| (session(opened), RequestNumber(number)));
+        let write = Write { key: key.into(), value: Some(Bytes::from(vec![0; bytes])), request };
+        self.execute(self.map().group_of(Slot::of(key)), Command::Write(write))
+    }
+
+    /// Moves the range with this slot, and returns the group that has it afterwards.
+    fn shift(&mut self, slot: Slot, to: u16) -> GroupId {
+        assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), Answer::Ordered(_)));
+        let mut mover = Mover::new(self.map().moves()[0], Off::default(), Mono(0));
+        while let Some((_, id, question)) = mover.question(Mono(0)) {
+            let answer = match question {
+                Question::Query(query) => self.of(id).query(query),
+                Question::Command(command) => {
+                    self.sent.push((id, command.clone()));
+                    self.execute(id, command)
+                }
+            };
+            mover.on_answer(Mono(0), answer);
+        }
+        self.map().group_of(slot)
+    }
+}
+
+/// Keys of g1's first range.
+fn keys() -> impl Iterator<Item = String> {
+    (0..).map(|number| format!("k{number}")).filter(|key| Slot::of(key).0 < SLOTS / 2)
+}
+
+#[test]
+fn a_slot_is_the_start_of_the_sha_256() {
+    assert_eq!(Slot::of("abc"), Slot(0xba78));
+}
+
+#[test]
+fn a_range_of_large_values_and_all_sessions_moves_in_entries_below_one_mebibyte() {
+    let settings = Settings::new(2);
+    let mut groups = Groups::new(settings);
+    let small = keys().nth(9).unwrap();
+    keys()
+        .take(8)
+        .enumerate()
+        .for_each(|(place, key)| drop(groups.write(&key, [255 << 10, 512 << 10][place % 2], None)));
+    (1..=settings.sessions).for_each(|opened| drop(groups.write(&small, 1, Some((opened.into(), 1)))));
+    let usage = groups.groups[1].usage();
+    assert_eq!(groups.shift(Slot(0), 2), GroupId::Shard(2));
+    assert!(groups.sent.iter().all(|(_, command)| encode(command).len() < 1 << 20));
+    assert_eq!([groups.groups[1].usage(), groups.groups[2].usage()], [Usage { keys: 0, bytes: 0 }, usage]);
+}
+
+#[test]
+fn late_steps_of_earlier_moves_change_nothing() {
+    let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
+    keys().take(3).for_each(|key| drop(groups.write(&key, 1, None)));
+    for to in [2, 1, 2] {
+        groups.shift(Slot(0), to);
+        keys().take(3).for_each(|key| drop(groups.write(&key, 2, None)));
+        let before = groups.groups.each_ref().map(Group::digest);
+        for (id, command) in groups.sent.clone() {
+            groups.execute(id, command);
+            assert_eq!(groups.groups.each_ref().map(Group::digest), before);
+        }
+    }
+}
+
+#[test]
+fn a_freeze_that_arrives_after_its_refusal_freezes_nothing() {
+    let mut groups = Groups::new(Settings::new(2));
+    let (range, source) = groups.map().ranges().next().unwrap();
+    groups.execute(source, Command::Release(MoveId(1), Verdict::Refused));
+    assert_eq!(groups.execute(source, Command::Freeze(MoveId(1), range)), Answer::Over);
+    assert!(groups.groups[1].store.serves(range.start));
+}
+
+#[test]
+fn a_full_group_refuses_a_value_and_a_range_and_keeps_no_part_of_either() {
+    let mut groups = Groups::new(Settings { group_bytes: 1_000, chunk_bytes: 1, ..Settings::new(2) });
+    keys().take(2).for_each(|key| drop(groups.write(&key, 300, None)));
+    assert_eq!(groups.write(&keys().nth(2).unwrap(), 300, None), Answer::Written(Written::Full));
+    groups.write("abc", 300, None);
+    assert_eq!(groups.shift(Slot(0), 2), GroupId::Shard(1));
+    assert_eq!(groups.groups.each_ref().map(|group| group.usage().keys), [0, 2, 1]);
+    assert!(groups.groups[1].store.serves(Slot(0)));
+}
+
+#[test]
+fn the_target_runs_no_request_that_the_source_has_run_or_forgotten() {
+    let mut groups = Groups::new(Settings { sessions: 2, ..Settings::new(2) });
+    let key = keys().next().unwrap();
+    groups.write("abc", 1, Some((2, 1)));
+    [(2, 2), (3, 1), (3, 2)].into_iter().for_each(|request| drop(groups.write(&key, 1, Some(request))));
+    let last = groups.write(&key, 1, Some((4, 1)));
+    groups.shift(Slot(0), 2);
+    let answers = [(2, 2), (3, 1), (4, 1)].map(|request| groups.write(&key, 1, Some(request)));
+    assert_eq!(answers, [Answer::NoSession, Answer::Outdated, last]);
+}
+
+#[test]
+fn the_target_drops_its_own_receipt_of_a_session_that_the_source_has_forgotten() {
+    let mut target = sessions::Sessions::default();
+    let session = Session { opened: LogIndex(1), nonce: 0 };
+    target.remember(session, (RequestNumber(1), Written::Full), 8);
+    target.forget_through(session);
+    assert_eq!(target.recall(session, RequestNumber(2)), Some(Answer::NoSession));
+}
+
+#[test]
+fn the_map_gives_one_reason_for_each_order_that_it_refuses() {
+    let (mut map, first) = (Map::new(3), MoveId(1));
+    assert_eq!(map.split(Slot(SLOTS)), Err(Refusal::NoSlot));
+    assert_eq!(map.order(first, Slot(0), 4), Err(Refusal::NoGroup(3)));
+    assert_eq!(map.order(first, Slot(0), 1), Err(Refusal::AlreadyThere));
+    assert_eq!([map.order(first, Slot(0), 2), map.order(MoveId(2), Slot(1), 2)], [Ok(first); 2]);
+    assert_eq!(map.order(MoveId(3), Slot(SLOTS - 1), 2), Err(Refusal::Busy(first)));
+    assert_eq!(map.split(Slot(1)), Err(Refusal::Busy(first)));
+    let refused = (SLOTS / 2..SLOTS).find_map(|at| map.split(Slot(at)).err());
+    assert_eq!((refused, map.ranges().count()), (Some(Refusal::TooManyRanges), MAX_RANGES));
+}
