@@ -5,7 +5,7 @@
 
 mod offline;
 mod repair;
-mod settings;
+pub(crate) mod settings;
 
 use std::io;
 use std::net::SocketAddr;

@@ -7,6 +7,7 @@
 //! - [`Node`] runs an event loop and a `writer` thread. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
 //! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
 //!   does I/O.
+//! - [`groups`] runs many Raft groups with any state machine in one process.
 //! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
 //! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
 //!
@@ -26,6 +27,7 @@ mod disk;
 mod entropy;
 mod executor;
 mod gateway;
+pub mod groups;
 mod handle;
 mod hooks;
 mod host;

@@ -82,7 +82,7 @@ fn snapshots(config: &NodeConfig) -> Snapshots {
     }
 }
 
-pub(super) fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, DaemonError> {
+pub(crate) fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, DaemonError> {
     let members = &config.cluster.members;
     let zone = |name: &str| members.iter().position(|member| member.zone.as_deref() == Some(name));
     let zones = members.iter().filter_map(|member| Some((member.id, bounded(zone(member.zone.as_deref()?)? as u64))));
@@ -182,7 +182,7 @@ pub(super) fn first_members(config: &NodeConfig) -> Membership {
     Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
 }
 
-pub(super) fn disk(config: &NodeConfig) -> DiskSettings {
+pub(crate) fn disk(config: &NodeConfig) -> DiskSettings {
     let (cluster, node) = (config.cluster.id, config.node.id);
     let key = Ed25519Signer::new(Signs::Node(node), config.secret()).public_key().0;
     let identity = Identity { cluster, node, key, protocol: config.cluster.protocol.name().into() };

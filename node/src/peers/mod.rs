@@ -121,6 +121,18 @@ impl Peers {
         Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
+    /// Starts on a port that a test holds.
+    #[cfg(test)]
+    pub(crate) fn on(
+        listener: std::net::TcpListener,
+        config: &NodeConfig,
+        incarnation: Incarnation,
+    ) -> (Self, mpsc::Receiver<(NodeId, Bytes)>) {
+        listener.set_nonblocking(true).unwrap();
+        Self::start_on(TcpListener::from_std(listener).unwrap(), config, Hello::new(config, incarnation).unwrap())
+            .unwrap()
+    }
+
     fn start_on(
         listener: TcpListener,
         config: &NodeConfig,

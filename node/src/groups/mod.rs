@@ -1,0 +1,230 @@
+//! How does one process run many Raft groups?
+//!
+//! [`Groups`] holds durable Raft groups over one set of [`Peers`]. Each group has its own store, writer thread and
+//! state machine. Use an enum for machines of several kinds.
+//!
+//! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
+//! the [`Event`]s. One turn makes one write for each group, however many proposals it has. Read `group` next.
+//!
+//! Left out: records for the page, edges, metrics, and the repair of a damaged log from a peer.
+
+mod group;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::executor::Machine;
+use quorumscope_core::protocol::{Input, OperatorAnswer, Outcome};
+use quorumscope_core::protocols::raft::{self, HardState};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, mpsc};
+
+use crate::clock::Clock;
+use crate::config::NodeConfig;
+use crate::daemon::{self, DaemonError};
+use crate::disk::DiskSettings;
+use crate::node::StartError;
+use crate::peers::Peers;
+use crate::store::Store;
+pub use group::Group;
+
+/// One turn takes at most this many packets, so that timers and disks get their turn.
+const PACKETS_PER_TURN: usize = 1_024;
+
+/// A wait ends after this time at the latest. A sleep does not count suspend, but the clock does.
+const LONGEST_WAIT: Span = Span::from_millis(100);
+
+/// Each store keeps a spare segment and a reserve, so many stores need smaller segments than one.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+/// The first byte of a packet says whom it is for.
+const FOR_OWNER: u8 = 0;
+const FOR_GROUP: u8 = 1;
+
+/// The number of a group. It is the same on all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct GroupId(pub u32);
+
+/// What a turn tells the owner.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Event {
+    /// What this authenticated peer passed to [`Groups::send`], in postcard encoding.
+    Message(NodeId, Bytes),
+    /// A group answers a proposal or a read.
+    Answer(GroupId, ClientId, RequestNumber, Outcome),
+    /// A group answers a change of members or a transfer of leadership.
+    Operator(GroupId, OperatorAnswer),
+    /// A group's state machine has applied entries or restored a snapshot.
+    Applied(GroupId),
+    /// A group has stopped for this reason. The process should exit.
+    Broken(GroupId, String),
+}
+
+/// The Raft groups of one node. Dropping it kills them.
+#[derive(Debug)]
+pub struct Groups<M> {
+    node: NodeId,
+    clock: Clock,
+    peers: Peers,
+    packets: mpsc::Receiver<(NodeId, Bytes)>,
+    /// The packet that ended the last wait.
+    first: Option<(NodeId, Bytes)>,
+    groups: BTreeMap<GroupId, Group<M>>,
+    /// The only nodes whose Raft messages count. `None` admits every peer.
+    admitted: Option<Vec<NodeId>>,
+    /// Signals a finished write or snapshot, or a new input.
+    work: Arc<Notify>,
+}
+
+/// The Raft settings of a node's configuration, with the cluster's first voters.
+///
+/// # Errors
+/// The configuration's timeouts cannot work.
+pub fn raft_settings(config: &NodeConfig) -> Result<raft::Config, DaemonError> {
+    daemon::settings::raft(config)
+}
+
+/// The store in the subfolder `name` of a node's data folder. It opens only under this name.
+#[must_use]
+pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
+    let mut settings = daemon::settings::disk(config);
+    settings.folder.push(name);
+    settings.identity.protocol = name.into();
+    settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
+    settings
+}
+
+impl<M: Machine + Clone + Send + 'static> Groups<M> {
+    /// A node without groups, on the links that [`Peers::start`] returned.
+    #[must_use]
+    pub fn new(node: NodeId, (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>)) -> Self {
+        let (clock, groups) = (Clock::since_epoch(0), BTreeMap::new());
+        Self { node, clock, peers, packets, first: None, groups, admitted: None, work: Arc::default() }
+    }
+
+    /// Starts a group from the image that its store gave when it was opened. It replaces a group of that number.
+    ///
+    /// `blank` is the state before the first entry. `seed` must differ between nodes and between starts.
+    ///
+    /// # Errors
+    /// The settings make no sense, or the system refuses a thread.
+    pub fn add(
+        &mut self,
+        id: GroupId,
+        config: &raft::Config,
+        (store, image): (impl Store<HardState>, &DiskImage<HardState>),
+        blank: M,
+        seed: u64,
+    ) -> Result<(), StartError> {
+        config.validate()?;
+        let raft = quorumscope_core::protocol::Protocol::recover(config, self.node, image, seed, self.clock.now());
+        self.groups.insert(id, Group::start(id, raft, store, blank, self.work.clone())?);
+        self.work.notify_one();
+        Ok(())
+    }
+
+    /// Kills a group. Its store is free once this returns.
+    pub async fn remove(&mut self, id: GroupId) {
+        if let Some(group) = self.groups.remove(&id) {
+            group.close().await;
+        }
+    }
+
+    /// Kills all groups, and waits until their stores are free.
+    pub async fn close(self) {
+        for group in self.groups.into_values() {
+            group.close().await;
+        }
+    }
+
+    /// Drops the Raft messages of all other nodes from now on.
+    pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
+        self.admitted = Some(nodes);
+    }
+
+    /// This node's replica of a group.
+    #[must_use]
+    pub fn get(&self, id: GroupId) -> Option<&Group<M>> {
+        self.groups.get(&id)
+    }
+
+    /// All replicas of this node.
+    pub fn iter(&self) -> impl Iterator<Item = (GroupId, &Group<M>)> {
+        self.groups.iter().map(|(id, group)| (*id, group))
+    }
+
+    /// The links.
+    #[must_use]
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// How long the oldest unfinished write of any group has waited.
+    #[must_use]
+    pub fn disk_wait(&self) -> Duration {
+        let oldest = self.groups.values().filter_map(Group::writing_since).min();
+        Duration::from_micros(oldest.map_or(0, |since| (self.clock.now().mono - since).0))
+    }
+
+    /// Queues proposals, reads or an operator's request for the next turn. Returns `false` if the group is not here.
+    pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) -> bool {
+        self.work.notify_one();
+        self.groups.get_mut(&id).map(|group| group.submit(input)).is_some()
+    }
+
+    /// Sends a message to the owner on another node. It may be lost. Returns `false` if it is lost already.
+    pub fn send(&self, to: NodeId, message: &impl Serialize) -> bool {
+        send(&self.peers, to, &(FOR_OWNER, message))
+    }
+
+    /// Waits until a turn has something to do, or until the owner's own deadline. Cancelling it loses nothing.
+    pub async fn wait(&mut self, until: Option<Mono>) {
+        let deadlines = self.groups.values().filter_map(Group::next_deadline).chain(until);
+        let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, Mono::min);
+        if self.first.is_none() {
+            tokio::select! {
+                Some(packet) = self.packets.recv() => self.first = Some(packet),
+                () = self.work.notified() => {}
+                () = tokio::time::sleep(self.clock.until(wake)) => {}
+            }
+        }
+        // The links and the clients run first. They send what is queued, and fill this turn's batch.
+        tokio::task::yield_now().await;
+    }
+
+    /// Handles all that is ready, starts writes and sends messages. It never blocks.
+    pub fn turn(&mut self, events: &mut Vec<Event>) {
+        for _ in 0..PACKETS_PER_TURN {
+            let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
+            match packet.split_first() {
+                Some((&FOR_OWNER, _)) => events.push(Event::Message(from, packet.slice(1..))),
+                Some((&FOR_GROUP, rest)) if self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from)) => {
+                    if let Ok((id, message)) = postcard::from_bytes::<(GroupId, raft::Message)>(rest)
+                        && let Some(group) = self.groups.get_mut(&id)
+                    {
+                        group.step(self.clock.now(), Input::Receive { from, message }, events);
+                    }
+                }
+                Some(_) | None => {}
+            }
+        }
+        // After the packets: a node that was starved hears its leader before it misses it.
+        for (id, group) in &mut self.groups {
+            group.turn(self.clock.now(), events);
+            for (to, message) in group.outgoing.drain(..) {
+                send(&self.peers, to, &(FOR_GROUP, id, message));
+            }
+        }
+    }
+}
+
+fn send(peers: &Peers, to: NodeId, packet: &impl Serialize) -> bool {
+    let size = postcard::experimental::serialized_size(packet).unwrap_or_default();
+    postcard::to_extend(packet, Vec::with_capacity(size)).is_ok_and(|bytes| peers.send(to, bytes.into()))
+}

@@ -1,0 +1,177 @@
+//! Two groups on three nodes, with real sockets and disks. One task turns all nodes.
+
+use std::hash::{DefaultHasher, Hasher as _};
+
+use quorumscope_core::entry::{Entry, EntryKind, Proposal};
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Applied, Role};
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, Incarnation, LogIndex};
+
+use super::*;
+use crate::keys::{self, Plan};
+use crate::{DiskFaults, DiskStore};
+
+const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
+
+/// All commands, one after the other.
+#[derive(Clone, Debug, Default)]
+struct Tape(Vec<u8>);
+
+impl Machine for Tape {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        (entry.kind == EntryKind::Command).then(|| {
+            self.0.extend(&entry.payload);
+            Applied { index: entry.index, client: entry.client, number: entry.number, result: Bytes::new() }
+        })
+    }
+
+    fn read(&self, _: &[u8]) -> Bytes {
+        self.0.clone().into()
+    }
+
+    fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&self.0);
+        (Digest(hasher.finish()), self.read(&[]))
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        self.0 = snapshot.data.to_vec();
+        Ok(())
+    }
+}
+
+struct Site {
+    _dir: tempfile::TempDir,
+    configs: Vec<NodeConfig>,
+    listeners: Vec<std::net::TcpListener>,
+    nodes: BTreeMap<usize, Groups<Tape>>,
+    events: Vec<Event>,
+}
+
+impl Site {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let listeners: Vec<_> = (0..3).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let load = |file| {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
+                member.peer = listener.local_addr().unwrap().to_string();
+            }
+            (config.node.segment_bytes, config.consensus.snapshot_threshold) = (Some(64 << 10), Some(8));
+            let members = Membership::of(raft_settings(&config).unwrap().voters);
+            let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, members);
+            GROUPS.iter().for_each(|id| DiskStore::init(&disk_settings(&config, &id.0.to_string()), &image).unwrap());
+            config
+        };
+        let configs = keys::generate(dir.path(), &Plan::default()).unwrap().into_iter().map(load).collect();
+        Self { _dir: dir, configs, listeners, nodes: BTreeMap::new(), events: Vec::new() }
+    }
+
+    fn start(&mut self, node: usize) {
+        let config = &self.configs[node];
+        let links = Peers::on(self.listeners[node].try_clone().unwrap(), config, Incarnation(0));
+        let mut groups = Groups::new(config.node.id, links);
+        for id in GROUPS {
+            let mut store = DiskStore::new(disk_settings(config, &id.0.to_string()));
+            let (image, seed) = (store.open().unwrap(), crate::random_seed().unwrap());
+            groups.add(id, &raft_settings(config).unwrap(), (store, &image), Tape::default(), seed).unwrap();
+        }
+        self.nodes.insert(node, groups);
+    }
+
+    async fn until<T>(&mut self, found: impl Fn(&Self) -> Option<T>) -> T {
+        for _ in 0..60_000 {
+            self.nodes.values_mut().for_each(|groups| groups.turn(&mut self.events));
+            assert!(!self.events.iter().any(|event| matches!(event, Event::Broken(..))), "{:?}", self.events);
+            if let Some(value) = found(self) {
+                return value;
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        panic!("the condition does not come true");
+    }
+
+    fn group(&self, node: usize, id: GroupId) -> &Group<Tape> {
+        self.nodes[&node].get(id).unwrap()
+    }
+
+    async fn leader(&mut self, id: GroupId) -> usize {
+        self.until(|site| site.nodes.keys().copied().find(|node| site.group(*node, id).raft().role() == Role::Leader))
+            .await
+    }
+
+    /// Repeats a command until it is applied. An election may apply it twice.
+    async fn write(&mut self, id: GroupId, byte: u8) {
+        loop {
+            let leader = self.leader(id).await;
+            self.events.clear();
+            let proposal = Proposal::new(ClientId(1), RequestNumber(byte.into()), vec![byte]);
+            self.nodes.get_mut(&leader).unwrap().submit(id, Input::Propose(vec![proposal]));
+            let applied = |event: &Event| match event {
+                Event::Answer(.., outcome) => Some(matches!(outcome, Outcome::Applied { .. })),
+                _ => None,
+            };
+            if self.until(|site| site.events.iter().find_map(applied)).await {
+                return;
+            }
+        }
+    }
+
+    async fn holds(&mut self, node: usize, id: GroupId, bytes: &[u8]) {
+        let tape = |site: &Self| {
+            let mut tape = site.group(node, id).machine().0.clone();
+            tape.dedup();
+            tape
+        };
+        self.until(|site| (tape(site) == bytes).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn groups_keep_their_own_states_through_snapshots_and_restarts() {
+    let mut site = Site::new();
+    (0..2).for_each(|node| site.start(node));
+    let tapes: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
+    for (id, tape) in GROUPS.into_iter().zip(&tapes) {
+        for byte in tape {
+            site.write(id, *byte).await;
+        }
+        site.until(|site| {
+            (0..2).all(|node| site.group(node, id).raft().log().base().index > LogIndex(1)).then_some(())
+        })
+        .await;
+    }
+    // The logs are compacted, so the third node needs a snapshot of each group.
+    site.start(2);
+    for restart in [true, false] {
+        for (id, tape) in GROUPS.into_iter().zip(&tapes) {
+            for node in 0..3 {
+                site.holds(node, id, tape).await;
+            }
+        }
+        for groups in std::mem::take(&mut site.nodes).into_values() {
+            groups.close().await;
+        }
+        (0..3).filter(|_| restart).for_each(|node| site.start(node));
+    }
+}
+
+#[tokio::test]
+async fn a_follower_acknowledges_no_entry_before_its_disk_has_it() {
+    let (mut site, [slow, other]) = (Site::new(), GROUPS);
+    (0..2).for_each(|node| site.start(node));
+    site.write(slow, 1).await;
+    let leader = site.leader(slow).await;
+    let disk = site.group(1 - leader, slow).disk().clone();
+    disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
+    let proposal = Proposal::new(ClientId(2), RequestNumber(1), vec![2]);
+    site.nodes.get_mut(&leader).unwrap().submit(slow, Input::Propose(vec![proposal]));
+    site.until(|site| (site.nodes[&(1 - leader)].disk_wait() > Duration::from_millis(50)).then_some(())).await;
+    // The other group shares the links, and goes on.
+    site.write(other, 9).await;
+    assert!(!site.group(leader, slow).machine().0.contains(&2));
+    disk.set_faults(DiskFaults::default());
+}
