@@ -14,6 +14,7 @@ mod live;
 mod machine;
 pub mod measure;
 pub mod named;
+pub(crate) mod network;
 mod restraint;
 pub mod script;
 mod tell;
@@ -29,6 +30,7 @@ use quorumscope_core::types::{Digest, Time};
 pub use check::Invariant;
 pub use clients::Service;
 pub use live::{Live, NodeState};
+pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
 
@@ -94,7 +96,7 @@ pub struct Report {
     pub lines: Vec<(Time, Line)>,
 }
 
-macro_rules! coverage {
+macro_rules! counters {
     ($(#[doc = $doc:literal] $counter:ident,)*) => {
         /// Counters that show that a sweep was not idle.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,8 +118,9 @@ macro_rules! coverage {
         }
     };
 }
+pub(crate) use counters;
 
-coverage! {
+counters! {
     /// Simulated events.
     events,
     /// Answers that reached their client.
