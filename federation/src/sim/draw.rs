@@ -11,22 +11,22 @@ use crate::node::Step;
 use crate::topology::Topology;
 use crate::types::{AgentId, Zone};
 
-struct Dice(Rng);
+pub(crate) struct Dice(pub Rng);
 
 impl Dice {
-    fn number(&mut self, low: u32, high: u32) -> u32 {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
         low + self.0.below((high - low + 1).into()) as u32
     }
 
-    fn one_in(&mut self, count: u32) -> bool {
+    pub fn one_in(&mut self, count: u32) -> bool {
         self.number(1, count) == 1
     }
 
-    fn millis(&mut self, low: u64, high: u64) -> Span {
+    pub fn millis(&mut self, low: u64, high: u64) -> Span {
         self.0.span((Span::from_millis(low), Span::from_millis(high)))
     }
 
-    fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
         choices[self.0.below(N as u64) as usize]
     }
 
@@ -35,7 +35,7 @@ impl Dice {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
-    fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
         use Traffic::{Any, Commands, Control, Data, Probes, Views};
         let all = (2 << nodes) - 1;
         let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
@@ -52,7 +52,7 @@ impl Dice {
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
-        match self.number(1, 45) {
+        match self.number(1, 50) {
             1..=6 => Action::Crash(node, self.length()),
             7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
@@ -67,6 +67,8 @@ impl Dice {
                 let lasts = self.millis(3_000, 9_000);
                 Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
             }
+            46..=48 => Action::Skip(Span::from_secs(self.pick([60, 360, 660, 660]))),
+            49..=50 => Action::Upgrade(node),
             // n1 issues the tokens.
             39 if node.0 > 1 => Action::Quarantine(node),
             _ => Action::Join { stolen: self.one_in(4) },
@@ -122,6 +124,7 @@ pub fn heavy(seed: u64) -> Script {
             (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
         ],
         sessions,
+        old: if dice.one_in(4) { Nodes::of(&[1, nodes]) } else { Nodes(0) },
         directory: false,
         steps,
         promise: None,

@@ -14,6 +14,8 @@ mod live;
 mod machine;
 pub mod measure;
 pub mod named;
+pub(crate) mod network;
+mod restraint;
 pub mod script;
 mod tell;
 #[cfg(test)]
@@ -28,6 +30,7 @@ use quorumscope_core::types::{Digest, Time};
 pub use check::Invariant;
 pub use clients::Service;
 pub use live::{Live, NodeState};
+pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
 
@@ -93,7 +96,7 @@ pub struct Report {
     pub lines: Vec<(Time, Line)>,
 }
 
-macro_rules! coverage {
+macro_rules! counters {
     ($(#[doc = $doc:literal] $counter:ident,)*) => {
         /// Counters that show that a sweep was not idle.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -115,8 +118,9 @@ macro_rules! coverage {
         }
     };
 }
+pub(crate) use counters;
 
-coverage! {
+counters! {
     /// Simulated events.
     events,
     /// Answers that reached their client.
@@ -157,6 +161,8 @@ coverage! {
     resigned,
     /// Requests that were refused, because a session had expired.
     expired,
+    /// Moves that the scheduler began by choice.
+    moves_by_choice,
 }
 
 impl Coverage {
@@ -180,10 +186,12 @@ impl Coverage {
                 Decision::Done(Chore::Drop(_)) => &mut self.ended,
                 Decision::Departed(_, Departure::Left) => &mut self.left,
                 Decision::Resigned(_) => &mut self.resigned,
+                Decision::Rebalanced(..) => &mut self.moves_by_choice,
                 Decision::Up(..)
                 | Decision::Placed { .. }
                 | Decision::Reported(..)
                 | Decision::Ended(_)
+                | Decision::Upgraded(_)
                 | Decision::Done(Chore::Ban(_))
                 | Decision::Departed(_, Departure::Leaving) => return,
             },

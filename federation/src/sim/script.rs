@@ -37,6 +37,8 @@ pub struct Script {
     pub agents: Vec<Spec>,
     /// Each client's agent, and how many of a million requests are reads.
     pub clients: Vec<(AgentId, u32)>,
+    /// The nodes whose program knows only the first scheduler, until their [`Action::Upgrade`].
+    pub old: Nodes,
     /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
     pub directory: bool,
     /// The most sessions of one agent.
@@ -193,4 +195,8 @@ pub enum Action {
     End(AgentId),
     /// The operator takes a node out.
     Leave(NodeId),
+    /// A node restarts at once, with the latest program.
+    Upgrade(NodeId),
+    /// All wall clocks advance by this much. It stands for a long calm time.
+    Skip(Span),
 }

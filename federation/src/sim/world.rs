@@ -15,7 +15,8 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::script::{Action, Disturbance, Promise, Script, Traffic, When, Zones};
+use super::network::Network;
+use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
@@ -23,7 +24,7 @@ use crate::data::DataGroup;
 use crate::detector::Probe;
 use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
-use crate::types::{Resources, Zone, decode, encode};
+use crate::types::{Resources, Version, Zone, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
@@ -59,6 +60,8 @@ pub(super) struct World {
     pub steps: Vec<Option<(When, Action)>>,
     /// Each disturbance with its end.
     pub disturbances: Vec<(Disturbance, Time)>,
+    /// The nodes that have not been upgraded.
+    pub old: Nodes,
     /// The zones that are cut off.
     pub cuts: Vec<Zones>,
     /// The end of the last fault.
@@ -101,6 +104,7 @@ impl World {
             observer,
             steps: Vec::new(),
             disturbances: Vec::new(),
+            old: script.old,
             cuts: Vec::new(),
             calm: Time(0),
             coverage: Coverage::default(),
@@ -203,28 +207,24 @@ impl World {
         if self.are_apart(from, to) {
             return;
         }
-        let mut arrival = self.now + self.rng.span(self.script.latency);
-        for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
-            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
-            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic(&packet)) {
-                let Some(delay) = fault.delay else { return };
-                arrival = arrival + delay;
-            }
-        }
-        if self.now < self.calm && self.rng.chance_ppm(self.script.loss_ppm.saturating_mul(2)) {
-            if self.rng.below(2) == 0 {
-                return;
-            }
-            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+        let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
+        let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
+        let Some((arrival, echo)) = network.arrival(&mut self.rng, from, to, traffic(&packet)) else { return };
+        if let Some(echo) = echo {
             self.at(echo, Due::Packet(from, to, packet.clone()));
         }
         self.at(arrival, Due::Packet(from, to, packet));
     }
 
     fn start(&mut self, node: NodeId) {
-        let (now, seed, blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
+        if let [Observed::Cluster(group, _), _] = &mut blank {
+            group.program = program;
+        }
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
+        machine.node.iter_mut().for_each(|node| node.program = program);
         (machine.paused, machine.wake) = ((now, false), Some(now));
         self.at(now, Due::Wake(node));
     }
