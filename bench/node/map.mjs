@@ -2,6 +2,7 @@
 //
 // A frame lasts from the start of its animation callback to the first task after it. That covers the simulation, the
 // scripts, style, layout and paint on the main thread. It leaves out rasterisation, which other threads do.
+// The page spreads a burst of events over several frames, so the table also has the speed that the run has kept.
 
 import { DIST, launch, newTab, serve } from "../../package/element/test/harness.mjs";
 
@@ -30,8 +31,10 @@ function timeFrames() {
 function record(end) {
   frameTimes.length = 0;
   document.getElementById("play").click();
-  const isOver = () => parseFloat(document.getElementById("clock").textContent) * 1000 >= end;
-  return new Promise((resolve) => setInterval(() => isOver() && resolve(frameTimes), 500));
+  const now = () => parseFloat(document.getElementById("clock").textContent) * 1000;
+  const [from, started] = [now(), performance.now()];
+  const result = () => ({ frames: frameTimes, speed: (now() - from) / (performance.now() - started) });
+  return new Promise((resolve) => setInterval(() => now() >= end && resolve(result()), 500));
 }
 
 // An isolated page has a finer clock.
@@ -51,9 +54,9 @@ for (const [name, end, act] of CASES) {
   });
   await page.locator('#map[data-pace="paused"] [data-pick="n200"]').waitFor();
   await act(page);
-  const frames = await page.evaluate(record, end);
+  const { frames, speed } = await page.evaluate(record, end);
   const at = (share, column = 0) => Number(frames.map((it) => it[column]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1].toFixed(1));
-  rows[name] = { frames: frames.length, "median (ms)": at(0.5), "p99 (ms)": at(0.99), "longest (ms)": at(1), "p99 of scripts (ms)": at(0.99, 1) };
+  rows[name] = { frames: frames.length, "median (ms)": at(0.5), "p99 (ms)": at(0.99), "longest (ms)": at(1), "p99 of scripts (ms)": at(0.99, 1), speed: Number(speed.toFixed(2)) };
   if (page.messages.length > 0) throw new Error(page.messages.join("\n"));
   await page.close();
 }

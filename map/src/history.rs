@@ -247,7 +247,7 @@ impl History {
             let is_news = match line {
                 Line::Decided(decision) => {
                     self.on_decision(decision, &entry, live);
-                    now > self.start || !matches!(decision, Decision::Up(..))
+                    now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
                 }
                 Line::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
                 Line::Did(_) | Line::Refused(_) => true,
@@ -314,11 +314,12 @@ impl History {
                     .for_each(|it| it.end("done", entry.time));
             }
             Decision::Ended(agent) => drop(self.tracks.remove(agent)),
+            Decision::Rebalanced(agent, _) => self.tracks.entry(*agent).or_default().cause = Some(entry.clone()),
             Decision::Departed(node, _) => {
                 let hosted = self.tracks.values_mut().filter(|track| track.host == Some(*node));
                 hosted.for_each(|track| track.cause = Some(entry.clone()));
             }
-            Decision::Joined(_) | Decision::Reported(..) | Decision::Done(_) => {}
+            Decision::Joined(_) | Decision::Reported(..) | Decision::Done(_) | Decision::Upgraded(_) => {}
         }
     }
 

@@ -191,13 +191,14 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Each watcher has a φ of its own. The map shows the leader's, or else the highest that can reach the leader.
+/// Each watcher has a φ of its own. The map shows the leader's, or else the highest of a watcher that is up and
+/// on the leader's side of each cut.
 fn nodes(live: &Live) -> Vec<Node> {
     let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
     let states: Vec<_> = live.nodes().collect();
     let place = |node: NodeId| (node.0 as usize).wrapping_sub(1);
-    let counts = states.iter().map(|it| !it.paused && leader.is_none_or(|leader| !live.are_apart(it.id, leader)));
-    let counts: Vec<bool> = counts.collect();
+    let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_apart(node, leader));
+    let counts: Vec<bool> = states.iter().map(|it| !it.paused && is_heard(it.id)).collect();
     let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; states.len()];
     for (watcher, watched, phi) in live.watches().filter(|(watcher, ..)| counts.get(place(*watcher)) == Some(&true)) {
         if let Some(level) = levels.get_mut(place(watched)) {

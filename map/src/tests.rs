@@ -94,6 +94,16 @@ fn a_move_shows_six_steps_and_a_live_one_quiesces_third() {
 }
 
 #[test]
+fn a_move_that_nobody_asked_for_names_its_cause() {
+    for (script, cause) in [("node-leaves", "n4"), ("host-returns", "a1")] {
+        let mut map = map(&format!("script = '{script}'"));
+        map.run_until(12_000);
+        let moved = &map.why(1).unwrap().moved;
+        assert!(moved.len() == 3 && moved[0].text.contains(cause) && moved[2].text.contains("has moved"), "{moved:?}");
+    }
+}
+
+#[test]
 fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
     let mut first = started();
     for step in ["cut = 'z2'", "start = {}", "heal = true"] {

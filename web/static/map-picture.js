@@ -59,7 +59,7 @@ export function arrange(sites, regions, width, height) {
   // The copies on a node lie below it: one under the other if there is height, or else side by side.
   const tall = !roomy ? 15 : size >= 60 ? 26 : 20;
   const stacked = roomy && down - size - 24 >= room * (tall + 3);
-  const chip = { width: roomy ? Math.min(tall * 3.8, across - 6) : 26, height: tall, stacked, row: across - 4 };
+  const chip = { width: roomy ? Math.min(tall * 3.8, across - 6) : Math.min(26, across), height: tall, stacked, row: across - 4 };
   const bands = regions.map((members) => {
     const own = zones.filter(({ id }) => members.includes(id));
     return { x: own[0].x, y: gap - 3, width: own.at(-1).x + wide - own[0].x, height: 24 };

@@ -11,6 +11,9 @@ const SIZES = [6, 12, 24, 48, 100, 200];
 const SLOW_MOTION = 1 / 32;
 /** A frame that seeks simulates for this long. A frame that plays counts no more real time than this. */
 const SLICE_MS = 40;
+/** A frame that plays simulates for this long. After a burst of events the next frames catch up, within the lag. */
+const PLAY_MS = 3;
+const MAX_LAG_MS = 500;
 const MAX_ENTRIES = 200;
 /** The live region speaks at most this often. */
 const ALOUD_MS = 2000;
@@ -176,23 +179,31 @@ function onFrame(now) {
   const speed = Math.min(Number($("speed").value), slow ? SLOW_MOTION : Infinity);
   requested = false;
   if (state.goal !== null) hurry();
-  else if (state.playing) play(Math.min(now - lastFrame, SLICE_MS) * speed);
+  else if (state.playing) play(speed, now - lastFrame);
   lastFrame = now;
   draw(now, slow && state.playing);
   if (state.playing || state.goal !== null) redraw();
 }
 
-function hurry() {
-  const [{ run }, goal, deadline] = [state, Math.min(state.goal, barrier()), performance.now() + SLICE_MS];
-  let goesOn = true;
-  while (goesOn && run.now() < goal && performance.now() < deadline) goesOn = run.runUntil(Math.min(goal, run.now() + 20));
-  if (!goesOn || run.now() >= goal) state.goal = null;
-  state.clock = run.now();
+/** Simulates towards a time, for about `budget` ms of real time. Returns whether the run goes on. */
+function runUntil(end, budget) {
+  const [{ run }, deadline] = [state, performance.now() + budget];
+  do {
+    if (!run.runUntil(Math.min(end, run.now() + 1))) return false;
+  } while (run.now() + 1 <= end && performance.now() < deadline);
+  return true;
 }
 
-function play(ms) {
-  state.clock = Math.min(state.clock + ms, barrier());
-  if (!state.run.runUntil(state.clock) || state.clock === barrier()) state.playing = false;
+function hurry() {
+  const goal = Math.min(state.goal, barrier());
+  if (!runUntil(goal, SLICE_MS) || state.run.now() >= goal) state.goal = null;
+  state.clock = state.run.now();
+}
+
+function play(speed, elapsed) {
+  const ms = Math.min(elapsed, SLICE_MS) * speed;
+  state.clock = Math.min(state.clock + ms, barrier(), state.run.now() + MAX_LAG_MS);
+  if (!runUntil(state.clock, PLAY_MS * Math.max(1, speed)) || state.run.now() >= barrier()) state.playing = false;
 }
 
 function draw(now, slow) {
@@ -267,6 +278,7 @@ function select(name) {
 const COMMANDS = {
   play() {
     if (!state.playing) pass();
+    state.clock = state.run.now();
     state.playing = !state.playing;
   },
   step() {
