@@ -20,7 +20,7 @@ use crate::failure::Failure;
 use crate::number::whole;
 use crate::report::{exit_code, print};
 
-/// Simulate agents that survive their machines
+/// Simulate a federation of agents, or show and change the nodes of a running one
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -41,6 +41,8 @@ enum Command {
         #[arg(value_enum)]
         what: Measurement,
     },
+    #[command(flatten)]
+    Members(crate::native::members::Command),
 }
 
 #[derive(Debug, clap::Args)]
@@ -96,6 +98,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
         Command::Run(run) => return tell(run),
         Command::Explore(explore) => return sweep(explore),
+        Command::Members(command) => return crate::native::members::run(command),
         Command::Rules => {
             Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
         }

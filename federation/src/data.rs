@@ -9,6 +9,8 @@
 //! An agent keeps [`MAX_SESSIONS`] sessions, and a further client makes the oldest one expire. Each request names a
 //! record that existed before it was first sent. If no later record has lost its session, the request has not run.
 
+mod load;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -20,14 +22,13 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{Answer, Change, State};
+pub use load::{Load, Loaded, Memory};
+
+use crate::agent::{Answer, Change};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
+use load::{CHUNK_BYTES, Stored};
 
-/// The group makes a checkpoint by itself after this many bytes of changes. They are what a load may have to replay.
-const CHECKPOINT_BYTES: u64 = 4 << 20;
-/// What a change costs beside its bytes, so that empty changes lead to a checkpoint too.
-const CHANGE_BYTES: u64 = 64;
 /// The most sessions of one agent. Each holds an answer.
 pub const MAX_SESSIONS: usize = 4_096;
 
@@ -70,7 +71,7 @@ pub enum Operation {
     Acquire,
     /// Extend the history.
     Append(Record),
-    /// Fold the history into one state, which must be the host's.
+    /// Confirm that the group's state is the host's.
     Checkpoint {
         /// The last record.
         seq: Seq,
@@ -81,6 +82,8 @@ pub enum Operation {
     Drop,
     /// Refuse all commands of this node from now on. The agent and the epoch do not matter.
     Ban(NodeId),
+    /// Acquire, then load. A host that has most of the state saves a round trip, for which clients wait.
+    Resume(Load),
 }
 
 /// The record of a client's last request.
@@ -113,36 +116,14 @@ pub enum Outcome {
     Expired(Seq),
     /// The bytes are no command.
     Malformed,
-}
-
-/// A read: the history of an agent after the record that the reader has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Load {
-    /// The agent.
-    pub agent: AgentId,
-    /// The reader's last record.
-    pub after: Seq,
-}
-
-/// The answer to a [`Load`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Loaded {
-    /// The state to start from, unless the reader's own will do.
-    pub checkpoint: Option<State>,
-    /// The changes that follow.
-    pub changes: Vec<Change>,
-    /// The last record.
-    pub seq: Seq,
+    /// The epoch is acquired, and this is the next chunk.
+    Resumed(Loaded),
 }
 
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 struct History {
     epoch: Epoch,
-    seq: Seq,
-    checkpoint: State,
-    /// The changes after the checkpoint, up to `seq`.
-    tail: Vec<Change>,
-    tail_bytes: u64,
+    stored: Stored,
     sessions: BTreeMap<ClientId, Receipt>,
     /// The latest record whose session has expired.
     expired: Seq,
@@ -151,7 +132,13 @@ struct History {
 }
 
 impl History {
-    fn append(&mut self, epoch: Epoch, record: Record, most_sessions: usize, rules: Rules) -> Outcome {
+    fn append(
+        &mut self,
+        epoch: Epoch,
+        record: Record,
+        (most_sessions, chunk_bytes): (usize, u64),
+        rules: Rules,
+    ) -> Outcome {
         let Record { seq, client, number, seen, change, answer, .. } = record;
         if epoch != self.epoch && rules.on(Rule::FenceRecords) || self.used_up == Some((client, number)) {
             self.used_up = (!rules.on(Rule::RefusalFreesNumber)).then_some((client, number));
@@ -160,18 +147,13 @@ impl History {
         match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
             Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
             Some(last) if last.number > number => return Outcome::Outdated,
-            None if seen < self.expired && rules.on(Rule::ExpireSafely) => return Outcome::Expired(self.seq),
+            None if seen < self.expired && rules.on(Rule::ExpireSafely) => return Outcome::Expired(self.stored.seq),
             Some(_) | None => {}
         }
-        if seq != self.seq.next() {
+        if seq != self.stored.seq.next() {
             return Outcome::Diverged;
         }
-        self.seq = seq;
-        self.tail_bytes += CHANGE_BYTES + change.bytes();
-        self.tail.push(change);
-        if self.tail_bytes >= CHECKPOINT_BYTES {
-            self.fold();
-        }
+        self.stored.append(change, chunk_bytes);
         let receipt = Receipt { number, epoch, seq, answer };
         self.sessions.insert(client, receipt.clone());
         if self.sessions.len() > most_sessions
@@ -181,11 +163,6 @@ impl History {
             self.expired = seq;
         }
         Outcome::Recorded(receipt)
-    }
-
-    fn fold(&mut self) {
-        self.tail.drain(..).for_each(|change| self.checkpoint.apply(&change));
-        self.tail_bytes = 0;
     }
 }
 
@@ -218,6 +195,8 @@ pub struct DataGroup {
     rules: Rules,
     /// In place of [`MAX_SESSIONS`].
     most_sessions: Option<usize>,
+    /// In place of [`CHUNK_BYTES`].
+    chunk_bytes: Option<u64>,
     histories: BTreeMap<AgentId, History>,
     refused: Refused,
 }
@@ -235,6 +214,12 @@ impl DataGroup {
         Self { most_sessions: Some(most), ..self }
     }
 
+    /// Loads in smaller chunks, so that small states need several. All replicas need the same number.
+    #[must_use]
+    pub fn with_chunks(self, bytes: u64) -> Self {
+        Self { chunk_bytes: Some(bytes.max(1)), ..self }
+    }
+
     /// Whether it stores a history of this agent.
     #[must_use]
     pub fn holds(&self, agent: AgentId) -> bool {
@@ -244,7 +229,7 @@ impl DataGroup {
     /// The last record of an agent.
     #[must_use]
     pub fn seq(&self, agent: AgentId) -> Seq {
-        self.histories.get(&agent).map_or(Seq(0), |history| history.seq)
+        self.histories.get(&agent).map_or(Seq(0), |history| history.stored.seq)
     }
 
     /// Equal states have equal digests.
@@ -255,6 +240,7 @@ impl DataGroup {
 
     /// Applies a command.
     pub fn execute(&mut self, Command { agent, epoch, operation }: Command) -> Outcome {
+        let chunk_bytes = self.chunk_bytes.unwrap_or(CHUNK_BYTES);
         let history = match operation {
             Operation::Ban(node) => {
                 self.refused.nodes.insert(node);
@@ -270,35 +256,36 @@ impl DataGroup {
         };
         match operation {
             Operation::Append(record) => {
-                history.append(epoch, record, self.most_sessions.unwrap_or(MAX_SESSIONS), self.rules)
+                history.append(epoch, record, (self.most_sessions.unwrap_or(MAX_SESSIONS), chunk_bytes), self.rules)
             }
             Operation::Acquire if epoch >= history.epoch => {
                 history.epoch = epoch;
                 Outcome::Done
             }
+            Operation::Resume(load) if epoch >= history.epoch => {
+                history.epoch = epoch;
+                Outcome::Resumed(history.stored.load(load, chunk_bytes))
+            }
             Operation::Checkpoint { seq, digest } if epoch == history.epoch => {
-                history.fold();
-                if (seq, digest) == (history.seq, history.checkpoint.digest()) {
+                if (seq, digest) == (history.stored.seq, history.stored.state.digest()) {
                     Outcome::Done
                 } else {
                     Outcome::Diverged
                 }
             }
-            Operation::Acquire | Operation::Checkpoint { .. } | Operation::Drop | Operation::Ban(_) => Outcome::Fenced,
+            Operation::Acquire
+            | Operation::Resume(_)
+            | Operation::Checkpoint { .. }
+            | Operation::Drop
+            | Operation::Ban(_) => Outcome::Fenced,
         }
     }
 
     /// Answers a read.
     #[must_use]
-    pub fn load(&self, Load { agent, after }: Load) -> Loaded {
-        let Some(History { seq, checkpoint, tail, .. }) = self.histories.get(&agent) else {
-            return Loaded { checkpoint: (after > Seq(0)).then(State::default), ..Loaded::default() };
-        };
-        let missing = seq.0.checked_sub(after.0).and_then(|missing| usize::try_from(missing).ok());
-        match missing.and_then(|missing| tail.get(tail.len().checked_sub(missing)?..)) {
-            Some(changes) => Loaded { checkpoint: None, changes: changes.to_vec(), seq: *seq },
-            None => Loaded { checkpoint: Some(checkpoint.clone()), changes: tail.clone(), seq: *seq },
-        }
+    pub fn load(&self, load: Load) -> Loaded {
+        let (empty, chunk_bytes) = (Stored::default(), self.chunk_bytes.unwrap_or(CHUNK_BYTES));
+        self.histories.get(&load.agent).map_or(&empty, |history| &history.stored).load(load, chunk_bytes)
     }
 }
 
@@ -340,23 +327,6 @@ mod tests {
         let record =
             Record { seq, before: Digest(0), client, number, seen: Seq(0), request, change: change.clone(), answer };
         (change, group.execute(Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) }))
-    }
-
-    #[test]
-    fn a_reader_at_any_record_loads_the_same_state_across_a_checkpoint() {
-        let (mut group, mut states) = (DataGroup::default(), vec![State::default()]);
-        for seq in 1..=11 {
-            let mut state = states.last().unwrap().clone();
-            state.apply(&append(&mut group, seq, 1, 500 << 10).0);
-            states.push(state);
-        }
-        for (after, own) in states.iter().enumerate() {
-            let loaded = group.load(Load { agent: AGENT, after: Seq(after as u64) });
-            assert_eq!(loaded.checkpoint.is_some(), after < 9, "nine changes of 500 KiB pass 4 MiB");
-            let mut state = loaded.checkpoint.unwrap_or(own.clone());
-            loaded.changes.iter().for_each(|change| state.apply(change));
-            assert!(state == states[11] && loaded.seq == Seq(11));
-        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The REST interface of a node.
 //!
 //! `openapi.json` describes it, and docs/rest.md explains it. Read `route` first, then `kv`. `connections` and `body`
-//! bound what clients can make the node hold. Federation's paths are left out.
+//! bound what clients can make the node hold. A federation's node serves `federation` in place of these paths.
 
 mod admin;
 mod auth;
@@ -9,6 +9,7 @@ mod body;
 pub mod client;
 mod commits;
 mod connections;
+pub(crate) mod federation;
 mod health;
 mod kv;
 mod problem;
@@ -115,7 +116,7 @@ async fn serve_within(listener: TcpListener, context: Context, limits: Limits) -
         backups: Arc::new(Semaphore::new(1)),
         meter: Meter::new(),
     };
-    match connections::accept(listener, tls, Arc::new(api)).await {}
+    match connections::accept(listener, tls, connections::Service::Store(Arc::new(api)), limits).await {}
 }
 
 impl Api {

@@ -74,9 +74,21 @@ pub struct Cluster {
     pub protocol: ProtocolKind,
     /// The name of the backup from which the cluster began, if it did.
     pub backup: Option<String>,
+    /// What each founder offers to agents. With it the cluster is a federation, and stores no keys.
+    pub agents: Option<Capacity>,
     /// The nodes that this node dials, and the node itself.
     #[serde(rename = "member")]
     pub members: Vec<Member>,
+}
+
+/// `[cluster.agents]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Capacity {
+    /// Thousandths of a core.
+    pub cpu_milli: u32,
+    /// Mebibytes of memory.
+    pub memory_mib: u32,
 }
 
 /// The protocols that a node runs.

@@ -93,6 +93,9 @@ impl Daemon {
     /// # Errors
     /// As for [`Self::start`].
     pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, DaemonError> {
+        if config.cluster.agents.is_some() {
+            return Err(DaemonError::input("this node belongs to a federation; start it as a `federation::Server`"));
+        }
         let (config, hooks) = (Arc::new(config), Box::new(hooks));
         match config.cluster.protocol {
             ProtocolKind::Raft => {
@@ -226,7 +229,7 @@ fn open<H: crate::disk::Durable>(config: &NodeConfig) -> Result<(DiskStore<H>, D
 }
 
 /// The default backlog is too short for a thousand clients that connect at once.
-fn listen(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+pub(crate) fn listen(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;

@@ -17,7 +17,9 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::config::{Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address};
+use crate::config::{
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address,
+};
 use crate::entropy::NoEntropy;
 pub use crate::secret::{KeyFileError, SecretKey, verify};
 use crate::token::{Capability, MAX_TOKEN_BYTES, Operation};
@@ -49,6 +51,8 @@ pub struct Plan {
     pub latency: Option<Duration>,
     /// The [name](crate::backup::name) of the backup from which the cluster begins.
     pub backup: Option<String>,
+    /// What each node offers to agents, if the cluster is a federation.
+    pub agents: Option<Capacity>,
 }
 
 /// Why keys cannot be made or read.
@@ -92,7 +96,17 @@ impl Default for Plan {
     /// Three Raft voters on the loopback address, from port 7100.
     fn default() -> Self {
         let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
-        Self { nodes: 3, observers: 0, zones: Vec::new(), protocol, port: 7100, hosts, latency: None, backup: None }
+        Self {
+            nodes: 3,
+            observers: 0,
+            zones: Vec::new(),
+            protocol,
+            port: 7100,
+            hosts,
+            latency: None,
+            backup: None,
+            agents: None,
+        }
     }
 }
 
@@ -110,6 +124,8 @@ impl Plan {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
         } else if self.backup.is_some() && self.protocol.is_byzantine() {
             "only a raft or paxos cluster begins from a backup; change --protocol".into()
+        } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
+            "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
         } else if self.latency.is_some() && self.zones.len() < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
@@ -130,7 +146,14 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     let id = crate::random_seed()?;
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
-    let mut cluster = Cluster { id, name, protocol: plan.protocol, backup: plan.backup.clone(), members: Vec::new() };
+    let mut cluster = Cluster {
+        id,
+        name,
+        protocol: plan.protocol,
+        backup: plan.backup.clone(),
+        agents: plan.agents,
+        members: Vec::new(),
+    };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
     let (mut keys, mut zones) = (Vec::new(), plan.zones.iter().cycle());
     for (number, host) in (1..=plan.nodes + plan.observers).zip(plan.hosts.iter().cycle()) {

@@ -8,6 +8,7 @@
 //! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
 //!   does I/O.
 //! - [`groups`] runs many Raft groups with any state machine in one process.
+//! - [`federation`] is the other kind of server: it runs agents on three such groups.
 //! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
 //! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
 //!
@@ -26,6 +27,7 @@ mod daemon;
 mod disk;
 mod entropy;
 mod executor;
+pub mod federation;
 mod gateway;
 pub mod groups;
 mod handle;

@@ -30,6 +30,8 @@ pub struct Plan {
     pub protocol: String,
     /// The number of voters.
     pub nodes: u16,
+    /// Makes it a federation, with these further options of `keys generate`.
+    pub federation: Option<String>,
     /// Configuration overrides, without the prefix `QUORUMSCOPE_`. A node reads them when it starts.
     pub overrides: BTreeMap<&'static str, String>,
 }
@@ -39,7 +41,7 @@ impl Plan {
     pub fn new(binary: &Path, protocol: &str) -> Self {
         let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
         let (parent, overrides) = (std::env::temp_dir(), BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]));
-        Self { binary: binary.into(), parent, protocol: protocol.into(), nodes, overrides }
+        Self { binary: binary.into(), parent, protocol: protocol.into(), nodes, federation: None, overrides }
     }
 
     /// Adds an override.
@@ -70,6 +72,7 @@ impl Cluster {
         let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
         if let Some(backup) = backup {
             std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
@@ -220,9 +223,13 @@ impl Cluster {
     /// Whether a node is ready and has applied `index`.
     ///
     /// Under PBFT and the hybrid only the index counts. A replica that started a view change alone applies what the
-    /// others commit, but it knows no primary and is not ready until they change their view too.
+    /// others commit, but it knows no primary and is not ready until they change their view too. In a
+    /// federation only readiness counts.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
         let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
+        if self.plan.federation.is_some() {
+            return is_ready();
+        }
         (matches!(self.plan.protocol.as_str(), "pbft" | "hybrid") || is_ready())
             && self.status(node).is_some_and(|status| status["applied"].as_u64() >= Some(index))
     }

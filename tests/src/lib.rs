@@ -1,12 +1,13 @@
 //! A harness for black-box tests of native nodes.
 //!
 //! It starts real `quorumscope` processes and talks to them by command line and REST. The tests in `tests/all/native`,
-//! the example `chaos` and the program `bench-node` use it. A failed expectation panics. All cross-crate tests are in
-//! `tests/all`: one binary, so that it links once.
+//! the example `chaos` and the programs `bench-node` and `bench-federation` use it. A failed expectation panics. All
+//! cross-crate tests are in `tests/all`: one binary, so that it links once.
 
 #[cfg(feature = "lab")]
 pub mod chaos;
 pub mod cluster;
+pub mod federation;
 pub mod http;
 pub mod process;
 

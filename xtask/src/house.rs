@@ -24,7 +24,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
         &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story", "quorumscope-import"],
     ),
     ("quorumscope-relay", &["quorumscope-core"]),
-    ("quorumscope-node", &["quorumscope-core"]),
+    ("quorumscope-node", &["quorumscope-core", "quorumscope-federation"]),
     (
         "quorumscope",
         &[

@@ -92,6 +92,12 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Measure recovery, migration and placements of a native federation; `-- --help` lists the options
+    BenchFederation {
+        /// Arguments of the benchmark's program
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Measure how fast `open` reads 1 GB of logs, beside jq; `-- --help` lists the options
     BenchLogs {
         /// Arguments of bench/logs/speed.mjs
@@ -172,7 +178,10 @@ fn start(task: Task) -> Result<ExitCode> {
             peers::wasm(rounds)?;
             Ok(ExitCode::SUCCESS)
         }
-        Task::BenchNode { arguments } => native::bench(&arguments).map(|()| ExitCode::SUCCESS),
+        Task::BenchNode { arguments } => native::bench("bench-node", &arguments).map(|()| ExitCode::SUCCESS),
+        Task::BenchFederation { arguments } => {
+            native::bench("bench-federation", &arguments).map(|()| ExitCode::SUCCESS)
+        }
         Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),

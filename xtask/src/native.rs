@@ -1,4 +1,4 @@
-//! The long runs of the native program: `bench-node`, `chaos`, `bench-logs` and `etcd-causes`.
+//! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `bench-logs` and `etcd-causes`.
 //!
 //! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/` and
 //! `bench/logs/`.
@@ -8,9 +8,9 @@ use anyhow::Result;
 use std::ffi::OsString;
 use std::process::Command;
 
-/// Runs the benchmark beside etcd.
-pub fn bench(arguments: &[OsString]) -> Result<()> {
-    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-tests", "--bin", "bench-node"]);
+/// Runs a benchmark program of `tests/`.
+pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
+    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-tests", "--bin", program]);
     command.args(["--no-default-features", "--features", "bench", "--"]).env("CARGO_TARGET_DIR", place::target());
     run(command, arguments)
 }

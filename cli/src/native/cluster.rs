@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use hyper::Request;
+use quorumscope_node::api::client::Connection;
 use quorumscope_node::config::NodeConfig;
 use quorumscope_node::keys;
 use rustix::process::{Signal, getpid, kill_process};
@@ -33,7 +35,8 @@ const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir one --nodes 1
   quorumscope cluster --dir three
   quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
-  quorumscope cluster --dir seven --nodes 5 --observers 2";
+  quorumscope cluster --dir seven --nodes 5 --observers 2
+  quorumscope cluster --dir agents --federation --nodes 5 --zones a,b,c --latency 5ms";
 
 /// Run a cluster of node processes on this machine, until Ctrl-C
 #[derive(Debug, clap::Args)]
@@ -109,6 +112,9 @@ impl Processes {
                 Err(failure) => say(&failure.to_string()),
             }
         }
+        let federation = self.0.iter().filter(|process| process.config.cluster.agents.is_some());
+        // An agent that starts before the nodes are up would get a poor place.
+        drop(tokio::time::timeout(GRACE, await_ready(federation)).await);
         if !self.0.is_empty() {
             self.announce(dir);
         }
@@ -128,8 +134,12 @@ impl Processes {
         }
         let client = dir.join("client.toml");
         let client = client.display();
-        say(&format!("\nTry, in another terminal:\n  quorumscope kv set x 1 --config {client}"));
-        say(&format!("  quorumscope admin status --config {client}\nCtrl-C stops the nodes and keeps their data."));
+        let [first, second] = match self.0.iter().any(|process| process.config.cluster.agents.is_some()) {
+            true => ["agent run counter --replicas 3", "federation status"],
+            false => ["kv set x 1", "admin status"],
+        };
+        say(&format!("\nTry, in another terminal:\n  quorumscope {first} --config {client}"));
+        say(&format!("  quorumscope {second} --config {client}\nCtrl-C stops the nodes and keeps their data."));
     }
 }
 
@@ -175,6 +185,18 @@ impl Process {
         let log = if status.code().is_some_and(|code| code != 0) { std::fs::read(&self.log).ok() } else { None };
         let reason = log.map(|log| format!(": {}", last_line(&log))).unwrap_or_default();
         Some(format!("{} stopped ({status}){reason}; see {}", self.config.node.id, self.log.display()))
+    }
+}
+
+/// Waits until each of these nodes is ready, or does not answer.
+async fn await_ready(processes: impl Iterator<Item = &Process>) {
+    for process in processes {
+        let Ok(mut node) = Connection::open(&format!("http://{}", process.config.node.listen_api), None).await else {
+            continue;
+        };
+        while node.send(Request::get("/ready"), Default::default(), 1 << 10).await.is_ok_and(|it| it.status() != 200) {
+            sleep(POLL).await;
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorumscope_node::backup;
-use quorumscope_node::config::{ProtocolKind, parse_duration};
+use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
 
@@ -91,6 +91,15 @@ pub struct Shape {
     /// Begin with the state of this backup
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
+    /// Run agents in place of a key-value store
+    #[arg(long)]
+    federation: bool,
+    /// With --federation: thousandths of a core that each node offers to agents
+    #[arg(long, default_value_t = 4_000, requires = "federation")]
+    cpu_milli: u32,
+    /// With --federation: mebibytes that each node offers to agents
+    #[arg(long, default_value_t = 4_096, requires = "federation")]
+    memory_mib: u32,
 }
 
 impl Shape {
@@ -104,7 +113,18 @@ impl Shape {
             backup::name(&bytes).map_err(|error| Failure::input(format!("{}: {error}", file.display())))
         };
         let backup = self.backup.as_deref().map(name).transpose()?;
-        Ok(Plan { nodes, observers, zones: self.zones.clone(), protocol, port, latency, backup, ..Plan::default() })
+        let agents = self.federation.then_some(Capacity { cpu_milli: self.cpu_milli, memory_mib: self.memory_mib });
+        Ok(Plan {
+            nodes,
+            observers,
+            zones: self.zones.clone(),
+            protocol,
+            port,
+            latency,
+            backup,
+            agents,
+            ..Plan::default()
+        })
     }
 }
 
@@ -123,15 +143,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         Command::Add { dir, host, zone } => {
             let file = keys::add(dir, host.as_deref(), zone.as_deref()).map_err(failure)?;
-            let folder = file.parent().unwrap_or(dir);
-            format!(
-                "Wrote {}. Copy it to its machine, start the node, and add it to the cluster:\n{}  \
-                 quorumscope admin add {} --config {}\n",
-                folder.display(),
-                start(&file, None),
-                folder.file_name().unwrap_or_default().display(),
-                dir.join("client.toml").display()
-            )
+            next_steps(&file, &dir.join("client.toml"))
         }
         Command::Token { dir, subject, allow, prefix, expires } => {
             keys::token(dir, subject, allow, prefix, *expires).map_err(failure)? + "\n"
@@ -141,6 +153,25 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         .write_all(text.as_bytes())
         .map_err(|error| Failure::writing(Path::new("standard output"), &error))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// How the node of a new `node.toml` becomes a member.
+fn next_steps(file: &Path, client: &Path) -> String {
+    let (folder, client) = (file.parent().unwrap_or(file), client.display());
+    let (node, folder) = (folder.file_name().unwrap_or_default().display(), folder.display());
+    if NodeConfig::load(file).is_ok_and(|config| config.cluster.agents.is_some()) {
+        return format!(
+            "Wrote {folder}. Invite the node, copy both to its machine, and let it join:\n  \
+             quorumscope federation invite --config {client} > invitation\n  \
+             quorumscope federation join --config {} --invitation invitation\n",
+            file.display()
+        );
+    }
+    format!(
+        "Wrote {folder}. Copy it to its machine, start the node, and add it to the cluster:\n{}  \
+         quorumscope admin add {node} --config {client}\n",
+        start(file, None)
+    )
 }
 
 fn start(file: &Path, backup: Option<&Path>) -> String {

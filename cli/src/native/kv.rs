@@ -96,10 +96,19 @@ impl Target {
                 "name a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
             ));
         }
-        let client = Client::new(&config, self.timeout)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(|error| Failure::environment(error.to_string()))?.block_on(work(client))
+        with_client(&config, self.timeout, work)
     }
+}
+
+/// Runs `work` with a client that gives each request up to `timeout`.
+pub fn with_client<T>(
+    config: &ClientConfig,
+    timeout: Duration,
+    work: impl AsyncFnOnce(Client) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let client = Client::new(config, timeout)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::environment(error.to_string()))?.block_on(work(client))
 }
 
 impl From<ClientError> for Failure {

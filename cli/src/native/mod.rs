@@ -1,9 +1,11 @@
 //! The commands that set up, run and use native nodes.
 
 mod admin;
+mod agent;
 mod cluster;
 mod keys;
 mod kv;
+pub mod members;
 mod node;
 
 use std::process::ExitCode;
@@ -20,6 +22,7 @@ pub enum Command {
     Cluster(cluster::Arguments),
     Kv(kv::Arguments),
     Admin(admin::Arguments),
+    Agent(agent::Arguments),
 }
 
 /// Runs one of the commands.
@@ -31,6 +34,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         Command::Cluster(arguments) => cluster::run(arguments),
         Command::Kv(arguments) => kv::run(arguments),
         Command::Admin(arguments) => admin::run(arguments),
+        Command::Agent(arguments) => agent::run(arguments),
     }
 }
 

@@ -11,6 +11,7 @@ mod tests;
 mod wasm;
 
 use core::fmt::Debug;
+use core::ops::Bound;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use quorumscope_core::types::Digest;
 use serde::{Deserialize, Serialize};
 
-pub use wasm::{FUEL, MAX_MEMORY_BYTES, ProgramError, Wasm};
+pub use wasm::{FUEL, MAX_MEMORY_BYTES, MAX_PROGRAM_BYTES, ProgramError, Wasm};
 
 use crate::types::digest;
 
@@ -26,7 +27,7 @@ use crate::types::digest;
 pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// The largest change. With its request and answer it fits one log entry of 1 MiB.
 pub const MAX_CHANGE_BYTES: u64 = 512 << 10;
-/// The largest state. A host loads it in one piece.
+/// The largest state. Each voter of the data group keeps it in memory.
 pub const MAX_STATE_BYTES: u64 = 64 << 20;
 /// What a key costs beside its bytes, so that the limits also bound the number of keys.
 const KEY_BYTES: u64 = 64;
@@ -86,6 +87,18 @@ impl State {
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
         self.values.get(key)
+    }
+
+    /// Its size, as the limits count it.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The keys after `last` in their order, each with its value and the size of both. `None` gives all keys.
+    pub fn keys_after(&self, last: Option<&Bytes>) -> impl Iterator<Item = (&Bytes, &Bytes, u64)> + use<'_> {
+        let range = self.values.range::<Bytes, _>((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        range.map(|(key, value)| (key, value, size(key, value)))
     }
 
     /// Equal states have equal digests.

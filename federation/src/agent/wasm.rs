@@ -29,7 +29,7 @@ pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The most elements of its table.
 const MAX_TABLE: usize = 10_000;
 /// The longest program, which bounds the time to compile it.
-const MAX_PROGRAM_BYTES: usize = 4 << 20;
+pub const MAX_PROGRAM_BYTES: usize = 4 << 20;
 
 /// The programs that come with the crate.
 const SHIPPED: [(&str, &str); 3] = [
@@ -68,18 +68,30 @@ pub struct Wasm {
 }
 
 impl Wasm {
-    /// A runtime with the programs `counter`, `queue` and `cache`.
+    /// A runtime without programs.
     #[must_use]
-    pub fn shipped() -> Self {
+    pub fn empty() -> Self {
         let mut config = Config::default();
         // Lazy compilation would charge the first request for it.
         config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
         let linker = imports(&Engine::new(&config)).expect("the five imports have five names");
-        let mut runtime = Self { linker, programs: BTreeMap::new() };
+        Self { linker, programs: BTreeMap::new() }
+    }
+
+    /// A runtime with the programs `counter`, `queue` and `cache`.
+    #[must_use]
+    pub fn shipped() -> Self {
+        let mut runtime = Self::empty();
         for (name, text) in SHIPPED {
             runtime.install(name, text.as_bytes()).expect("the tests run each shipped program");
         }
         runtime
+    }
+
+    /// Whether a program of this name is installed.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        self.programs.contains_key(name)
     }
 
     /// Installs a program in the binary or the text format.

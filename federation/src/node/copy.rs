@@ -12,9 +12,9 @@ use quorumscope_core::types::{Mono, NodeId};
 
 use super::link::{Link, Topic};
 use super::{Config, Effect, Event, Message, Reply, Request, Step};
-use crate::agent::{Change, State};
+use crate::agent::Change;
 use crate::cluster::{self, Assignment, Fact, Mode, Role};
-use crate::data::{Command, Load, Loaded, Operation, Outcome, Receipt, Record};
+use crate::data::{Command, Loaded, Memory, Operation, Outcome, Receipt, Record};
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
@@ -65,7 +65,7 @@ struct MoveProgress {
 pub(super) struct AgentCopy {
     assignment: Assignment,
     /// `None` once the copy is deleted.
-    memory: Option<(Seq, State)>,
+    memory: Option<Memory>,
     queue: VecDeque<Request>,
     awaited: Option<Awaited>,
     progress: Progress,
@@ -78,6 +78,10 @@ impl AgentCopy {
 
     pub(super) fn has_memory(&self) -> bool {
         self.memory.is_some()
+    }
+
+    pub(super) fn program(&self) -> &str {
+        &self.assignment.program
     }
 
     pub(super) fn assign(&mut self, new: Assignment, cx: &mut Context) {
@@ -139,19 +143,16 @@ impl AgentCopy {
             Some(awaited) => self.on_outcome(awaited, decode(bytes).unwrap_or(Outcome::Malformed), cx),
             None => {}
         }
-        if let Some((seq, _)) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
+        if let Some(Memory { seq, .. }) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
             cx.out.push(Effect::Note(Event::Serving(self.assignment.agent, self.assignment.epoch, *seq)));
         }
         self.drive(cx);
     }
 
     fn on_loaded(&mut self, loaded: Loaded, bytes: usize, cx: &Context) {
-        let Some((seq, state)) = &mut self.memory else { return };
-        if let Some(checkpoint) = loaded.checkpoint {
-            *state = checkpoint;
+        if !self.memory.as_mut().is_some_and(|memory| memory.take(loaded)) {
+            return;
         }
-        loaded.changes.iter().for_each(|change| state.apply(change));
-        *seq = loaded.seq;
         (self.progress.loaded, self.progress.next_load) = (true, cx.now + cx.config.timing.renewal());
         self.progress.moving.caught_up |= self.progress.moving.transferring && bytes <= CAUGHT_UP_BYTES;
     }
@@ -159,6 +160,10 @@ impl AgentCopy {
     fn on_outcome(&mut self, awaited: Awaited, outcome: Outcome, cx: &mut Context) {
         match (outcome, awaited) {
             (Outcome::Done, Awaited::Acquire) => self.progress.acquired = true,
+            (Outcome::Resumed(loaded), Awaited::Acquire) => {
+                self.progress.acquired = true;
+                self.progress.loaded = self.memory.as_mut().is_some_and(|memory| memory.take(loaded));
+            }
             (Outcome::Done, Awaited::Checkpoint) => self.progress.moving.checkpointed = true,
             (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
                 self.on_recorded(receipt, &request, &change, cx)
@@ -170,7 +175,12 @@ impl AgentCopy {
             }
             (Outcome::Diverged, _) => (self.memory, self.progress.loaded) = (Some(Default::default()), false),
             (
-                Outcome::Done | Outcome::Recorded(_) | Outcome::Expired(_) | Outcome::Outdated | Outcome::Malformed,
+                Outcome::Done
+                | Outcome::Resumed(_)
+                | Outcome::Recorded(_)
+                | Outcome::Expired(_)
+                | Outcome::Outdated
+                | Outcome::Malformed,
                 _,
             ) => {}
         }
@@ -178,7 +188,7 @@ impl AgentCopy {
 
     /// The receipt may be that of an earlier record of the same request, whose change the memory has already.
     fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &Change, cx: &mut Context) {
-        let Some((last, state)) = &mut self.memory else { return };
+        let Some(Memory { seq: last, state, .. }) = &mut self.memory else { return };
         let Receipt { epoch, seq, answer, .. } = receipt;
         if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
             state.apply(change);
@@ -224,10 +234,15 @@ impl AgentCopy {
             self.assignment.moving.is_some_and(|moving| moving.mode == Mode::Live || moving.quiesced);
         // Until the epoch is acquired the old host can still write, and a load would miss that.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
-            self.command(Operation::Acquire, Awaited::Acquire, cx);
+            let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
+            if let Some(memory) = begun {
+                self.command(Operation::Resume(memory.next_load(self.assignment.agent)), Awaited::Acquire, cx);
+            } else if cx.link.may_start() {
+                self.command(Operation::Acquire, Awaited::Acquire, cx);
+            }
         } else if !self.progress.loaded {
             self.load(cx);
-        } else if let Some((seq, state)) =
+        } else if let Some(Memory { seq, state, .. }) =
             self.memory.as_ref().filter(|_| wants_checkpoint && !self.progress.moving.checkpointed)
         {
             self.command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, Awaited::Checkpoint, cx);
@@ -254,7 +269,7 @@ impl AgentCopy {
     }
 
     fn run(&mut self, request: Request, cx: &mut Context) {
-        let Some((last, state)) = &self.memory else { return };
+        let Some(Memory { seq: last, state, .. }) = &self.memory else { return };
         let (answer, change) = state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         let (epoch, seq) = (self.assignment.epoch, last.next());
         if request.read {
@@ -284,8 +299,8 @@ impl AgentCopy {
     }
 
     fn load(&mut self, cx: &mut Context) {
-        let (agent, after) = (self.assignment.agent, self.memory.as_ref().map_or(Seq(0), |(seq, _)| *seq));
-        cx.link.read(cx.now, Topic::History(agent), &Load { agent, after }, cx.out);
+        let (agent, Some(memory)) = (self.assignment.agent, &self.memory) else { return };
+        cx.link.read(cx.now, Topic::History(agent), &memory.next_load(agent), cx.out);
         self.awaited = Some(Awaited::Load);
     }
 

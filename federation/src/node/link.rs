@@ -17,6 +17,8 @@ use crate::types::{AgentId, encode};
 
 /// After this long without an answer the question goes to the next voter.
 const RETRY: Span = Span::from_millis(300);
+/// A node starts at most this many agents between two ticks. Thousands at once would delay every lease and record.
+const STARTS_PER_TICK: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
@@ -61,6 +63,8 @@ struct Voters {
 pub(super) struct Link {
     start: Incarnation,
     asked: u64,
+    /// The agents that have started since the last tick.
+    starts: usize,
     groups: [Voters; 2],
     open: BTreeMap<Topic, Question>,
 }
@@ -69,7 +73,7 @@ impl Link {
     /// `voters` are those of the cluster group and of the data group.
     pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
         let groups = voters.map(|all| Voters { guess: all.first().copied().unwrap_or_default(), all });
-        Self { start, asked: 0, groups, open: BTreeMap::new() }
+        Self { start, asked: 0, starts: 0, groups, open: BTreeMap::new() }
     }
 
     pub(super) fn is_open(&self, topic: Topic) -> bool {
@@ -98,7 +102,14 @@ impl Link {
         self.ask(now, topic, true, encode(query), out);
     }
 
+    /// Counts the start of an agent. If it is one too many, the agent tries again at the next tick.
+    pub(super) fn may_start(&mut self) -> bool {
+        self.starts += 1;
+        self.starts <= STARTS_PER_TICK
+    }
+
     pub(super) fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        self.starts = 0;
         for question in self.open.values_mut().filter(|question| now >= question.retry) {
             let voters = &mut self.groups[question.ask.group as usize];
             if voters.guess == question.to {

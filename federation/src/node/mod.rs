@@ -121,6 +121,12 @@ impl Node {
         self.copies.iter().filter(|(_, copy)| copy.has_memory()).map(|(agent, _)| *agent)
     }
 
+    /// The end of its latest lease.
+    #[must_use]
+    pub fn lease_end(&self) -> Mono {
+        self.lease_end
+    }
+
     /// Its failure detector.
     #[must_use]
     pub fn detector(&self) -> &Detector {
@@ -131,6 +137,12 @@ impl Node {
     #[must_use]
     pub fn next_tick(&self) -> Mono {
         self.next_tick
+    }
+
+    /// The program of an agent of which it has a copy.
+    #[must_use]
+    pub fn program_of(&self, agent: AgentId) -> Option<&str> {
+        self.copies.get(&agent).map(AgentCopy::program)
     }
 
     /// Does what is due.

@@ -11,7 +11,7 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber}
 
 use crate::agent::{Answer, Runtime, State};
 use crate::cluster::{Agent, Cluster, Health, Role};
-use crate::data::{Command, DataGroup, Load, Operation, Record};
+use crate::data::{Command, DataGroup, Memory, Operation, Record};
 use crate::node::{Group, Node, Reply, Request};
 use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
 
@@ -207,11 +207,10 @@ impl Checker {
                     format!("{seq} of {agent} in {epoch} does not continue the history")
                 });
             }
-            Operation::Acquire | Operation::Checkpoint { .. } | Operation::Drop => {
-                let loaded = group.load(Load { agent, after: Seq(0) });
-                let mut rebuilt = loaded.checkpoint.unwrap_or_default();
-                loaded.changes.iter().for_each(|change| rebuilt.apply(change));
-                self.require(rebuilt == state, Invariant::Loadable, || {
+            Operation::Acquire | Operation::Resume(_) | Operation::Checkpoint { .. } | Operation::Drop => {
+                let mut rebuilt = Memory::default();
+                while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
+                self.require(rebuilt.state == state, Invariant::Loadable, || {
                     format!("a load of {agent} gives another state")
                 });
             }

@@ -80,6 +80,8 @@ impl<'a> World<'a> {
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
+        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        let chunk = if script.seed.is_multiple_of(2) { 64 } else { 200 };
         let mut world = Self {
             script,
             options,
@@ -90,7 +92,10 @@ impl<'a> World<'a> {
             clients: Vec::new(),
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
-                Observed::Data(DataGroup::new(options.rules).with_sessions(script.sessions), observer.clone()),
+                Observed::Data(
+                    DataGroup::new(options.rules).with_sessions(script.sessions).with_chunks(chunk),
+                    observer.clone(),
+                ),
             ],
             observer,
             steps: script.steps.iter().copied().map(Some).collect(),

@@ -15,9 +15,11 @@ use serde_json::json;
 use super::body::{self, Response};
 use super::problem::Problem;
 use super::route::Admin;
-use super::{Api, auth, status};
-use crate::disk::DiskFaults;
+use super::{Api, Context, auth, status};
+use crate::config::NodeConfig;
+use crate::disk::{Disk, DiskFaults};
 use crate::observed::Observed;
+use crate::peers::Peers;
 use crate::propose::ProposeError;
 use crate::token::{Capability, Operation};
 
@@ -30,8 +32,11 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 /// The longest delay that a fault may add to a sync.
 const MAX_DISK_DELAY_MS: u64 = 60_000;
 
+/// A valid body of `PUT /faults`.
+pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
+
 /// A node, written `n1`.
-struct Named(NodeId);
+pub(super) struct Named(pub(super) NodeId);
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -57,7 +62,7 @@ struct Format {
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Faults {
+pub(super) struct Faults {
     cut: Vec<Named>,
     disk_delay_ms: u64,
     disk_hangs: bool,
@@ -83,7 +88,10 @@ impl Api {
             Admin::Snapshot => self.snapshot().await,
             Admin::Backup => self.backup().await,
             Admin::Format => self.format(self.read_json(body, r#"{"level":2}"#).await?).await,
-            Admin::Faults => self.faults(&self.read_json(body, r#"{"cut":["n2"],"disk_delay_ms":0}"#).await?),
+            Admin::Faults => {
+                let Context { config, peers, disk, .. } = &self.context;
+                inject(config, peers, std::slice::from_ref(disk), &self.read_json(body, FAULTS).await?)
+            }
         };
         let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
         tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
@@ -186,23 +194,6 @@ impl Api {
         Ok(body::json(&json!({ "index": executed.index, "level": level })))
     }
 
-    fn faults(&self, asked: &Faults) -> Result<Response, Problem> {
-        if !self.context.config.node.allow_faults {
-            return Err(Problem::forbidden("this node takes no faults; set node.allow_faults on a test cluster"));
-        }
-        let Faults { disk_delay_ms, disk_hangs, disk_full, .. } = *asked;
-        if disk_delay_ms > MAX_DISK_DELAY_MS {
-            return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
-        }
-        let (cut, delay) = (ids(&asked.cut), Duration::from_millis(disk_delay_ms));
-        self.context.peers.set_cut(&cut);
-        self.context.disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full });
-        let cut = status::names(&cut);
-        let faults =
-            json!({ "cut": cut, "disk_delay_ms": disk_delay_ms, "disk_hangs": disk_hangs, "disk_full": disk_full });
-        Ok(body::json(&faults))
-    }
-
     async fn until(&self, done: impl Fn(&Observed) -> bool) -> Result<Observed, Problem> {
         self.in_time(async {
             loop {
@@ -231,6 +222,23 @@ impl Api {
     fn unsupported(&self, feature: &str) -> Problem {
         Problem::conflict("unsupported", format!("a {} node has no {feature}", self.context.config.cluster.protocol))
     }
+}
+
+pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: &Faults) -> Result<Response, Problem> {
+    if !config.node.allow_faults {
+        return Err(Problem::forbidden("this node takes no faults; set node.allow_faults on a test cluster"));
+    }
+    let Faults { disk_delay_ms, disk_hangs, disk_full, .. } = *asked;
+    if disk_delay_ms > MAX_DISK_DELAY_MS {
+        return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
+    }
+    let (cut, delay) = (ids(&asked.cut), Duration::from_millis(disk_delay_ms));
+    peers.set_cut(&cut);
+    disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
+    let cut = status::names(&cut);
+    let faults =
+        json!({ "cut": cut, "disk_delay_ms": disk_delay_ms, "disk_hangs": disk_hangs, "disk_full": disk_full });
+    Ok(body::json(&faults))
 }
 
 fn refused(refusal: ChangeRefusal) -> Problem {

@@ -39,15 +39,20 @@ pub(super) struct Signed<'a> {
 
 impl Api {
     pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+        self.tokens.authenticate(&self.context.config, headers)
+    }
+}
+
+impl Tokens {
+    pub(super) fn authenticate(&self, config: &NodeConfig, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
         let value = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().split_at_checked("Bearer ".len()));
         let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
             return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
         };
-        let mut tokens = self.tokens.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(capability) = tokens.get(token) {
             return check_expiry(capability).map(|()| capability.clone());
         }
-        let config = &self.context.config;
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
         let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s());
         let capability = Arc::new(verified?);

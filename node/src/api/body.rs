@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -83,13 +84,13 @@ pub(super) fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send
     Bytes::from_owner(Guarded { bytes, _guard: guard })
 }
 
-impl Api {
-    /// Reads a body of at most `limit` bytes. Keep the charge as long as the bytes.
+impl Budget {
+    /// Reads a body of at most `limit` bytes within `time`. Keep the charge as long as the bytes.
     pub(super) async fn read(
         &self,
         mut body: Incoming,
         limit: usize,
-        budget: &Budget,
+        time: Duration,
     ) -> Result<(Vec<u8>, Charge), Problem> {
         if body.size_hint().lower() > limit as u64 {
             return Err(Problem::too_large("this body", limit));
@@ -107,12 +108,24 @@ impl Api {
                 }
                 bytes.extend_from_slice(data);
                 drop(charge);
-                charge = budget.take(bytes.capacity())?;
+                charge = self.take(bytes.capacity())?;
             }
             Ok((bytes, charge))
         };
         let late = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "slow-body", "the body did not arrive in time");
-        tokio::time::timeout(self.limits.stall, reading).await.map_err(late)?
+        tokio::time::timeout(time, reading).await.map_err(late)?
+    }
+}
+
+impl Api {
+    /// Reads a body of at most `limit` bytes. Keep the charge as long as the bytes.
+    pub(super) async fn read(
+        &self,
+        body: Incoming,
+        limit: usize,
+        budget: &Budget,
+    ) -> Result<(Vec<u8>, Charge), Problem> {
+        budget.read(body, limit, self.limits.stall).await
     }
 
     /// Reads a small JSON body. `shape` shows the client a valid one.

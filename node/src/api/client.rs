@@ -33,8 +33,8 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause after a failed attempt.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The longest answer: a value whose every byte needs a JSON escape.
-const MAX_ANSWER_BYTES: usize = 7 * super::MAX_VALUE_BYTES;
+/// The longest answer: the list of all agents of a federation. A value whose every byte needs a JSON escape is shorter.
+const MAX_ANSWER_BYTES: usize = 32 << 20;
 
 /// A snapshot's length fits into 32 bits.
 const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
@@ -191,6 +191,15 @@ impl Client {
     /// As for [`Self::set`]. The client does not repeat a request whose outcome is unknown.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
         parse(&self.call(&Call { body: body.to_string().into(), ..Call::new(Kind::Admin, Method::POST, path) }).await?)
+    }
+
+    /// Sends a request that is safe to repeat, and returns its JSON answer.
+    ///
+    /// # Errors
+    /// As for [`Self::set`].
+    pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
+        let kind = if method == Method::GET { Kind::Read } else { Kind::Write };
+        parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
     }
 
     /// Downloads a backup. [`crate::backup::decode`] checks and reads it.

@@ -44,6 +44,13 @@ const WORKING: u8 = 1;
 /// The last request is answered.
 const IDLE: u8 = 2;
 
+/// What answers the requests.
+#[derive(Clone)]
+pub(super) enum Service {
+    Store(Arc<Api>),
+    Federation(Arc<super::federation::Api>),
+}
+
 /// What the sweep knows of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
@@ -121,9 +128,14 @@ impl Table {
     }
 }
 
-pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, api: Arc<Api>) -> Infallible {
+pub(super) async fn accept(
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    api: Service,
+    limits: Limits,
+) -> Infallible {
     let (mut tasks, mut table, mut serial) = (JoinSet::new(), Table::default(), 0);
-    let mut sweeps = tokio::time::interval(api.limits.stall / STALL_SWEEPS);
+    let mut sweeps = tokio::time::interval(limits.stall / STALL_SWEEPS);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failure = None;
     loop {
@@ -133,19 +145,19 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, api:
                 table.0.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
             }
             _ = sweeps.tick() => {
-                table.sweep(&api.limits);
+                table.sweep(&limits);
                 if let Some(error) = failure.take() {
                     tracing::warn!(%error, "the API cannot accept a connection; check the limit on open files");
                 }
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    if table.0.len() >= api.limits.connections {
+                    if table.0.len() >= limits.connections {
                         table.make_room();
                         // Lets the closed connections return their descriptors.
                         task::yield_now().await;
                     }
-                    if table.0.len() < api.limits.connections {
+                    if table.0.len() < limits.connections {
                         let activity = Arc::new(Activity::default());
                         let task = tasks.spawn(connect(stream, tls.clone(), api.clone(), activity.clone()));
                         serial += 1;
@@ -163,7 +175,7 @@ pub(super) async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, api:
     }
 }
 
-async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<Api>, activity: Arc<Activity>) {
+async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, activity: Arc<Activity>) {
     // A silent connection gets no buffers: they are allocated behind the boxes.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
@@ -174,10 +186,13 @@ async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Arc<Api>, act
     }
 }
 
-async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Arc<Api>, activity: &Activity) {
+async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service, activity: &Activity) {
     let service = service_fn(|request| async {
         activity.enter(WORKING);
-        let response = super::route::answer(api, activity, request).await;
+        let response = match api {
+            Service::Store(api) => super::route::answer(api, activity, request).await,
+            Service::Federation(api) => Box::pin(api.answer(activity, request)).await,
+        };
         activity.enter(IDLE);
         Ok::<_, Infallible>(response)
     });

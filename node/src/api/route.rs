@@ -15,6 +15,7 @@ use super::body::{self, Response};
 use super::connections::Activity;
 use super::problem::Problem;
 use super::{Api, kv};
+use crate::peers::Peers;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
@@ -81,7 +82,10 @@ pub(super) async fn answer(api: &Arc<Api>, activity: &Activity, request: Request
     let path = if head.uri.path().starts_with(kv::PREFIX) { KV } else { head.uri.path() };
     let answer = match OPERATIONS.iter().find(|(method, known, _)| *known == path && *method == head.method) {
         Some((_, _, route)) => dispatch(api, activity, *route, &head, body).await,
-        None => return unknown(api, path, &head),
+        None => {
+            let methods = OPERATIONS.iter().filter(|(_, known, _)| *known == path).map(|(method, ..)| *method);
+            return unknown(&api.context.peers, methods.collect(), &head);
+        }
     };
     answer.unwrap_or_else(|problem| problem.into_response(&api.context.peers, &head.uri))
 }
@@ -121,10 +125,9 @@ async fn open(api: &Api, route: Open) -> Result<Response, Problem> {
     }
 }
 
-fn unknown(api: &Api, path: &str, head: &Parts) -> Response {
-    let methods: Vec<_> =
-        OPERATIONS.iter().filter(|(_, known, _)| *known == path).map(|(method, ..)| *method).collect();
-    let respond = |problem: Problem| problem.into_response(&api.context.peers, &head.uri);
+/// The answer to a request that no operation matches. `methods` are those of its path.
+pub(super) fn unknown(peers: &Peers, methods: Vec<&str>, head: &Parts) -> Response {
+    let respond = |problem: Problem| problem.into_response(peers, &head.uri);
     if methods.is_empty() {
         return respond(Problem::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json"));
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{NodeConfig, Role};
+use super::{NodeConfig, ProtocolKind, Role};
 
 /// A key such as `cluster.member.2.id`, and what is wrong with its value.
 type Mistake = (String, String);
@@ -16,6 +16,8 @@ pub(crate) const MAX_ZONE_BYTES: usize = 64;
 pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     members(config)?;
     identity(config)?;
+    let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
+    require(fits, "cluster.protocol", "a federation runs on raft; change the protocol, or remove [cluster.agents]")?;
     let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(paired, "relay", "[relay] needs both url and token_file; set both or neither")?;
     numbers(config)

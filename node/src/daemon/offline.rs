@@ -39,6 +39,9 @@ impl Daemon {
     /// # Errors
     /// The folder holds a store or cannot be written, or the node has to begin from a backup.
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
+        if config.cluster.agents.is_some() {
+            return crate::federation::Server::init(config);
+        }
         let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
         if config.cluster.backup.is_some() && !joins {
             return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
@@ -79,6 +82,9 @@ impl Daemon {
     /// # Errors
     /// Without the `lost` nodes a majority remains, or the store cannot be read.
     pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
+        if config.cluster.agents.is_some() {
+            return Err(DaemonError::input("a federation has no backups; keep a majority of its voters"));
+        }
         if config.cluster.protocol != ProtocolKind::Raft {
             return Err(DaemonError::input("only a raft node can be retired; restore a backup instead"));
         }

@@ -10,7 +10,7 @@ use quorumscope_core::crypto::PublicKey;
 
 use super::authority::pem;
 use super::{KeysError, SecretKey};
-use crate::config::{Cluster, Member, split_address};
+use crate::config::{Capacity, Cluster, Member, split_address};
 
 /// The `lan` profile suits links up to this delay.
 const LAN_LATENCY: Duration = Duration::from_millis(20);
@@ -77,9 +77,12 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, backup, members } = cluster;
+    let Cluster { id, name, protocol, backup, agents, members } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
     text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
+    if let Some(Capacity { cpu_milli, memory_mib }) = agents {
+        text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
+    }
     for Member { id, peer, api, key, zone, role } in members {
         let zone = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
         text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\napi = \"{api}\"\n");

@@ -84,6 +84,9 @@ impl Hello {
         for voter in config.cluster.with_role(Role::Voter) {
             digest.number(voter.0.into());
         }
+        if let Ok(genesis) = crate::federation::genesis(&config.cluster) {
+            digest.update(&genesis.id().0);
+        }
         let own = config.cluster.member(config.node.id);
         Ok(Self {
             node: config.node.id,

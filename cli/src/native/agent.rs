@@ -1,0 +1,227 @@
+//! `quorumscope agent`: starts, calls, moves and ends the agents of a running federation.
+
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use hyper::Method;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
+use quorumscope_node::api::client::Client;
+use serde_json::{Value, json};
+
+use super::kv::Target;
+use super::members::{items, table, text};
+use crate::failure::Failure;
+use crate::report;
+
+/// How often `migrate` looks whether the move has ended. The cluster aborts a move after 30 s.
+const POLL: Duration = Duration::from_millis(50);
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+
+const EXAMPLES: &str = "Examples:
+  quorumscope agent run counter.wasm --replicas 3
+  quorumscope agent call counter --number 1
+  quorumscope agent migrate counter --to n2
+
+Exit codes: 0 done, 1 the move was aborted, 2 refused, 3 the cluster is unavailable.";
+
+/// Start, call, move and end the agents of a running federation
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Start an agent
+    Run(Run),
+    /// Send a request and print the answer. Retries run it once
+    Call(Call),
+    /// Print one row for each agent
+    List {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Move an agent, and wait until the move has ended
+    Migrate {
+        /// The agent's name or id
+        agent: String,
+        /// The target [default: the scheduler's choice]
+        #[arg(long, value_name = "NODE")]
+        to: Option<NodeId>,
+        /// Stop the agent before its state is copied
+        #[arg(long)]
+        stop_start: bool,
+    },
+    /// Explain why an agent runs where it does
+    Why {
+        /// The agent's name or id
+        agent: String,
+    },
+    /// End an agent and delete its state
+    Stop {
+        /// The agent's name or id
+        agent: String,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Run {
+    /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue or cache
+    program: String,
+    /// The agent's name [default: the program's]
+    #[arg(long)]
+    name: Option<String>,
+    /// The number of copies: the host and its standbys
+    #[arg(long, default_value_t = 1)]
+    replicas: u8,
+    /// Start this many agents, named NAME-1, NAME-2 and so on
+    #[arg(long)]
+    count: Option<u32>,
+    /// Thousandths of a core that each copy reserves [default: 10]
+    #[arg(long)]
+    cpu_milli: Option<u32>,
+    /// Mebibytes that each copy reserves [default: 16]
+    #[arg(long)]
+    memory_mib: Option<u32>,
+    /// The zone that it prefers
+    #[arg(long)]
+    zone: Option<String>,
+    /// A node that has its input data; may be repeated
+    #[arg(long, value_name = "NODE")]
+    data: Vec<NodeId>,
+    /// An agent that it likes to run beside; may be repeated
+    #[arg(long, value_name = "AGENT")]
+    beside: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+struct Call {
+    /// The agent's name or id
+    agent: String,
+    /// The request, as text
+    #[arg(allow_hyphen_values = true)]
+    text: Option<String>,
+    /// The request, as a number in 8 little-endian bytes
+    #[arg(long, conflicts_with = "text")]
+    number: Option<u64>,
+    /// Answer from the host's memory, and discard any change
+    #[arg(long)]
+    read: bool,
+    /// Print the answer as JSON, with its host, epoch and record
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    arguments.target.with_client(async |mut client| {
+        let output = match &arguments.command {
+            Command::Run(run) => start(&mut client, run).await?,
+            Command::Call(asked) => call(&mut client, asked).await?,
+            Command::List { json } => {
+                let list = client.request(Method::GET, "/federation/agents", "").await?;
+                if *json { format!("{list}\n") } else { rows(&list) }
+            }
+            Command::Migrate { agent, to, stop_start } => return migrate(&mut client, agent, *to, *stop_start).await,
+            Command::Why { agent } => why(&client.request(Method::GET, &path(agent, "/why"), "").await?),
+            Command::Stop { agent } => {
+                format!("{} has ended\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
+            }
+        };
+        report::print(&output).map(|()| ExitCode::SUCCESS)
+    })
+}
+
+fn path(agent: &str, action: &str) -> String {
+    format!("/federation/agents/{}{action}", utf8_percent_encode(agent, ESCAPED))
+}
+
+async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
+    let (file, mut program) = (Path::new(&run.program), run.program.clone());
+    if run.program.contains(['.', '/']) {
+        let mut bytes = Vec::new();
+        let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
+        if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
+            return Err(Failure::input(format!("{} is longer than 4 MiB: make it smaller", file.display())));
+        }
+        program = text(&client.request(Method::POST, "/federation/programs", bytes).await?["program"]);
+    }
+    let spawn = json!({
+        "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
+        "program": program,
+        "replicas": run.replicas,
+        "count": run.count,
+        "cpu_milli": run.cpu_milli,
+        "memory_mib": run.memory_mib,
+        "zone": run.zone,
+        "data": run.data.iter().map(NodeId::to_string).collect::<Vec<_>>(),
+        "beside": run.beside,
+    });
+    Ok(rows(&client.request(Method::POST, "/federation/agents", spawn.to_string()).await?))
+}
+
+async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
+    let mut request = json!({ "text": call.text, "number": call.number, "read": call.read });
+    if !call.read {
+        let id = quorumscope_node::random_token().map_err(|error| Failure::environment(error.to_string()))?;
+        let agent = client.request(Method::GET, &path(&call.agent, ""), "").await?;
+        request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
+    }
+    let answer = client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await?;
+    let shown = ["text", "number", "base64"].into_iter().map(|form| &answer[form]).find(|form| !form.is_null());
+    Ok(format!("{}\n", shown.filter(|_| !call.json).map_or_else(|| answer.to_string(), text)))
+}
+
+async fn migrate(client: &mut Client, agent: &str, to: Option<NodeId>, stop_start: bool) -> Result<ExitCode, Failure> {
+    let asked = json!({ "to": to.map(|to| to.to_string()), "stop_start": stop_start });
+    let begun = client.post(&path(agent, "/migrate"), &asked).await?;
+    let mut now = begun.clone();
+    while now["state"] == "moving" && now["epoch"] == begun["epoch"] {
+        tokio::time::sleep(POLL).await;
+        now = client.request(Method::GET, &path(agent, ""), "").await?;
+    }
+    let (id, source, target) = (text(&now["id"]), text(&begun["host"]), text(&begun["target"]));
+    if now["host"] != begun["target"] {
+        eprintln!("quorumscope: {id} did not reach {target}; `quorumscope agent why {id}` tells the reason");
+        return Ok(ExitCode::FAILURE);
+    }
+    report::print(&format!("{id} has moved from {source} to {target}, epoch {}\n", now["epoch"]))
+        .map(|()| ExitCode::SUCCESS)
+}
+
+fn rows(list: &Value) -> String {
+    let row = |agent: &Value| {
+        let mut cells = ["id", "name", "program", "state", "epoch", "host", "standbys"].map(|key| text(&agent[key]));
+        // Twelve digits tell digests apart.
+        cells[2] = cells[2].chars().take(12).collect();
+        cells
+    };
+    table(["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS"], items(&list["agents"]).map(row))
+}
+
+fn why(why: &Value) -> String {
+    let row = |copy: &Value| {
+        let [data, zone, affinity, load] = ["data", "zone", "affinity", "load"].map(|key| text(&copy["score"][key]));
+        [text(&copy["node"]), text(&copy["role"]), text(&copy["index"]), data, zone, affinity, load]
+    };
+    let mut output =
+        table(["NODE", "ROLE", "ENTRY", "DATA", "ZONE", "AFFINITY", "LOAD"], items(&why["copies"]).map(row));
+    for decision in items(&why["decisions"]) {
+        let lines = text(&decision["text"]).replace('\n', "\n    ");
+        let _ = write!(output, "\nentry {}: {lines}", decision["index"]);
+    }
+    output.trim_end().to_owned() + "\n"
+}

@@ -1,0 +1,188 @@
+//! The subcommands of `quorumscope federation` that show and change the nodes of a running federation.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Subcommand;
+use hyper::Method;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::join::Permissions;
+use quorumscope_node::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
+use quorumscope_node::federation::{Invitation, Server};
+use quorumscope_node::{DaemonError, StoreError};
+use serde_json::{Value, json};
+
+use super::kv::{self, Target};
+use crate::failure::Failure;
+use crate::report;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Print one row for each node of a running federation
+    Status {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print an invitation for one node. Keep it secret
+    Invite {
+        /// How long it is valid, up to 24h
+        #[arg(long, default_value = "1h", value_parser = parse_duration)]
+        expires: Duration,
+        /// Do not permit the node to run agents
+        #[arg(long)]
+        no_host: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Admit a node with an invitation, and format its data folder
+    Join(Join),
+    /// Move a node's agents away, then remove the node
+    Leave {
+        /// A node without a vote, such as n6
+        node: NodeId,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Shut a compromised node out for good. Its agents start elsewhere
+    Quarantine {
+        /// The node, such as n6
+        node: NodeId,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Join {
+    /// The new node's node.toml; `quorumscope keys add` writes one
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// The file with the invitation
+    #[arg(long, value_name = "FILE")]
+    invitation: PathBuf,
+    /// A member's URL; repeat it for several [default: the voters in the configuration]
+    #[arg(long, value_name = "URL")]
+    bootstrap: Vec<String>,
+    /// Thousandths of a core that the node offers [default: as the founders]
+    #[arg(long)]
+    cpu_milli: Option<u32>,
+    /// Mebibytes that the node offers [default: as the founders]
+    #[arg(long)]
+    memory_mib: Option<u32>,
+    /// Do not ask to run agents
+    #[arg(long)]
+    no_host: bool,
+    /// How long to keep trying
+    #[arg(long, default_value = "10s", value_parser = parse_duration)]
+    timeout: Duration,
+}
+
+/// Runs the command.
+pub fn run(command: &Command) -> Result<ExitCode, Failure> {
+    let ask = |target: &Target, method, path, body: String| {
+        target.with_client(async |mut client| Ok(client.request(method, path, body).await?))
+    };
+    let named = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
+    let output = match command {
+        Command::Status { json, target } => {
+            let answer = ask(target, Method::GET, "/federation/status", String::new())?;
+            if *json { answer.to_string() } else { status(&answer) }
+        }
+        Command::Invite { expires, no_host, target } => {
+            let asked = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
+            text(&ask(target, Method::POST, "/federation/invitations", asked.to_string())?["invitation"])
+        }
+        Command::Join(asked) => join(asked)?,
+        Command::Leave { node, target } => {
+            ask(target, Method::POST, "/federation/leave", named(node))?;
+            format!("{node} is leaving. Its process ends when its agents have moved.")
+        }
+        Command::Quarantine { node, target } => {
+            ask(target, Method::POST, "/federation/quarantine", named(node))?;
+            format!("{node} is in quarantine. Its agents start elsewhere when its lease has ended.")
+        }
+    };
+    report::print(&format!("{output}\n")).map(|()| ExitCode::SUCCESS)
+}
+
+fn join(join: &Join) -> Result<String, Failure> {
+    let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
+    let (node, cluster) = (config.node.id, &config.cluster);
+    let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
+    else {
+        let fix = "make one with `quorumscope keys add`";
+        return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
+    };
+    let capacity = Capacity {
+        cpu_milli: join.cpu_milli.unwrap_or(usual.cpu_milli),
+        memory_mib: join.memory_mib.unwrap_or(usual.memory_mib),
+    };
+    let permissions = Permissions { host: !join.no_host, invite: false };
+    let asked = json!({ "application": invitation(&join.invitation)?.application(member, capacity, permissions) });
+    let voters = cluster.members.iter().filter(|member| member.role == Role::Voter).map(|member| member.api.clone());
+    let endpoints = if join.bootstrap.is_empty() { voters.collect() } else { join.bootstrap.clone() };
+    let bootstrap = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
+    kv::with_client(&bootstrap, join.timeout, async |mut client| {
+        Ok(client.request(Method::POST, "/federation/join", asked.to_string()).await?)
+    })?;
+    match Server::init(&config) {
+        Ok(()) | Err(DaemonError::Store(StoreError::Formatted)) => {
+            Ok(format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display()))
+        }
+        Err(error) => Err(Failure::environment(format!("{}: {error}", config.node.data.display()))),
+    }
+}
+
+fn invitation(file: &Path) -> Result<Invitation, Failure> {
+    let text = std::fs::read_to_string(file).map_err(|error| Failure::reading(file, &error))?;
+    text.parse().map_err(|error| Failure::input(format!("{}: {error}", file.display())))
+}
+
+fn status(status: &Value) -> String {
+    let row = |node: &Value| {
+        let groups = ["cluster", "data", "programs"].into_iter();
+        let leads: Value = groups.filter(|group| status["leaders"][group] == node["node"]).collect();
+        let free = |resource: &str| format!("{}/{}", node["free"][resource], node["capacity"][resource]);
+        let [name, zone, health, agents, copies] =
+            ["node", "zone", "health", "agents", "copies"].map(|key| text(&node[key]));
+        let votes = if node["votes"] == true { "yes" } else { "no" };
+        [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&leads)]
+    };
+    let head = ["NODE", "ZONE", "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
+    format!(
+        "{}agents: {}, pending: {}",
+        table(head, items(&status["nodes"]).map(row)),
+        status["agents"],
+        status["pending"]
+    )
+}
+
+/// The elements of a JSON array.
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// A JSON value as a person reads it.
+pub(super) fn text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(list) if !list.is_empty() => list.iter().map(text).collect::<Vec<_>>().join(","),
+        Value::Null | Value::Array(_) => "-".into(),
+        Value::Bool(_) | Value::Number(_) | Value::Object(_) => value.to_string(),
+    }
+}
+
+/// Rows in aligned columns.
+pub(super) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<_> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
+    let widths: [usize; N] = std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let line = |row: &[String; N]| {
+        let cells: Vec<_> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        cells.join("  ").trim_end().to_owned() + "\n"
+    };
+    rows.iter().map(line).collect()
+}

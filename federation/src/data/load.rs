@@ -1,0 +1,165 @@
+//! How does a host load a large state while the agent goes on?
+//!
+//! It reads the keys in their order, one chunk at a time. Each answer first brings the changes since the last one. So
+//! the keys that the reader has are always those of one record, and the group keeps nothing for a reader.
+//!
+//! The group keeps only the latest changes. A reader that falls behind them begins again.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::agent::{Change, State};
+use crate::types::{AgentId, Seq};
+
+/// An answer takes no more changes, and no more keys, once it has this many bytes of them.
+pub(super) const CHUNK_BYTES: u64 = 512 << 10;
+/// What a change costs beside its bytes, so that the limits also bound the number of empty changes.
+const CHANGE_BYTES: u64 = 64;
+
+/// A read: the next chunk for a reader that has come this far.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Load {
+    /// The agent.
+    pub agent: AgentId,
+    /// The reader's last record.
+    pub after: Seq,
+    /// The reader may lack the keys after this one.
+    pub last_key: Option<Bytes>,
+}
+
+/// The answer to a [`Load`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loaded {
+    /// Whether the reader drops its state first.
+    restart: bool,
+    changes: Vec<Change>,
+    /// How far the reader has come afterwards.
+    seq: Seq,
+    last_key: Option<Bytes>,
+    /// Whether later records exist.
+    behind: bool,
+}
+
+/// A host's copy of a state, whole or in part.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// Its last record.
+    pub seq: Seq,
+    /// Its keys.
+    pub state: State,
+    last_key: Option<Bytes>,
+}
+
+impl Memory {
+    /// The question for the next chunk.
+    #[must_use]
+    pub fn next_load(&self, agent: AgentId) -> Load {
+        Load { agent, after: self.seq, last_key: self.last_key.clone() }
+    }
+
+    /// Takes the answer to [`Self::next_load`]. Returns whether the copy is now the whole and latest state.
+    pub fn take(&mut self, loaded: Loaded) -> bool {
+        if loaded.restart {
+            self.state = State::default();
+        }
+        loaded.changes.iter().for_each(|change| self.state.apply(change));
+        (self.seq, self.last_key) = (loaded.seq, loaded.last_key);
+        !loaded.behind && self.last_key.is_none()
+    }
+}
+
+/// The data group's copy of a state.
+#[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
+pub(super) struct Stored {
+    pub(super) seq: Seq,
+    pub(super) state: State,
+    /// The latest changes, up to `seq`.
+    tail: VecDeque<Change>,
+    tail_bytes: u64,
+}
+
+impl Stored {
+    /// The tail holds eight chunks at most. A small state keeps less, because it is quick to load again.
+    pub(super) fn append(&mut self, change: Change, chunk_bytes: u64) {
+        self.seq = self.seq.next();
+        self.state.apply(&change);
+        self.tail_bytes += cost(&change);
+        self.tail.push_back(change);
+        let most = (4 * self.state.bytes()).clamp(chunk_bytes / 8, chunk_bytes.saturating_mul(8));
+        while let Some(oldest) = self.tail.pop_front_if(|_| self.tail_bytes > most) {
+            self.tail_bytes -= cost(&oldest);
+        }
+    }
+
+    pub(super) fn load(&self, Load { after, last_key, .. }: Load, chunk_bytes: u64) -> Loaded {
+        let missing = self.seq.0.checked_sub(after.0).and_then(|missing| usize::try_from(missing).ok());
+        let first = missing.and_then(|missing| self.tail.len().checked_sub(missing));
+        let mut loaded = match first.filter(|_| after > Seq(0)) {
+            Some(first) => {
+                let changes: Vec<_> =
+                    chunk(self.tail.range(first..), chunk_bytes, |change| cost(change)).cloned().collect();
+                let seq = Seq(after.0 + changes.len() as u64);
+                Loaded { restart: false, changes, seq, last_key, behind: seq < self.seq }
+            }
+            None => Loaded { restart: true, seq: self.seq, ..Loaded::default() },
+        };
+        // The keys are those of the last record, so only a reader that has reached it can take them.
+        if !loaded.behind && (loaded.restart || loaded.last_key.is_some()) {
+            let keys = chunk(self.state.keys_after(loaded.last_key.as_ref()), chunk_bytes, |(.., bytes)| *bytes);
+            let keys = Change(keys.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
+            loaded.last_key = keys.0.keys().next_back().filter(|_| keys.bytes() >= chunk_bytes).cloned();
+            loaded.changes.push(keys);
+        }
+        loaded
+    }
+}
+
+fn cost(change: &Change) -> u64 {
+    CHANGE_BYTES + change.bytes()
+}
+
+/// The first items, up to the one that fills a chunk.
+fn chunk<T>(items: impl Iterator<Item = T>, chunk_bytes: u64, bytes: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
+    let mut sum = 0;
+    items.take_while(move |item| {
+        let has_room = sum < chunk_bytes;
+        sum += bytes(item);
+        has_room
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::rng::Rng;
+
+    use super::*;
+    use crate::types::encode;
+
+    const CHUNK: u64 = 400;
+
+    #[test]
+    fn a_reader_gets_the_latest_state_in_bounded_chunks_while_keys_are_set_and_deleted() {
+        let (mut restarts, mut behind, mut partial) = (0, 0, 0);
+        for seed in 0..100 {
+            let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), Stored::default(), Memory::default());
+            let write = |stored: &mut Stored, rng: &mut Rng| {
+                let value = (rng.below(4) > 0).then(|| Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize]));
+                stored.append(Change([(Bytes::from(vec![rng.below(50) as u8]), value)].into()), CHUNK);
+            };
+            (0..100).for_each(|_| write(&mut stored, &mut rng));
+            let is_whole = (0..1_000).any(|round| {
+                let writes = if round == 3 { rng.below(40) } else { rng.below(4) };
+                (0..writes).for_each(|_| write(&mut stored, &mut rng));
+                let loaded = stored.load(memory.next_load(AgentId(1)), CHUNK);
+                assert!((encode(&loaded).len() as u64) < 2 * CHUNK);
+                restarts += u32::from(loaded.restart && round > 0);
+                (behind, partial) = (behind + u32::from(loaded.behind), partial + u32::from(loaded.last_key.is_some()));
+                memory.take(loaded)
+            });
+            assert!(is_whole && (memory.seq, &memory.state) == (stored.seq, &stored.state), "seed {seed}");
+        }
+        assert!(restarts > 10 && behind > 10 && partial > 100, "{restarts} {behind} {partial}");
+    }
+}

@@ -1,0 +1,265 @@
+//! The REST interface of a federation's node.
+//!
+//! `openapi.json` in this folder describes it. A voter answers the status itself and passes a call to the agent's host.
+//! It redirects other requests to the leader. A node without a vote redirects to a voter. Read `nodes`, then `agents`.
+
+mod agents;
+mod call;
+mod nodes;
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Request, StatusCode};
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::protocol::Outcome;
+use quorumscope_federation::cluster::{Cluster, Command, Refusal};
+use quorumscope_federation::types::{decode, encode};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+
+use super::body::{self, Budget, Response};
+use super::connections::{self, Activity, Service};
+use super::problem::Problem;
+use super::{Limits, REQUEST_TIMEOUT, admin, auth, route};
+use crate::config::{NodeConfig, Role};
+use crate::federation::{CLUSTER, Handle, Life};
+use crate::groups::GroupId;
+use crate::peers::Peers;
+use crate::propose::ProposeError;
+use crate::token::{Capability, Operation};
+
+#[derive(Clone, Copy, Debug)]
+enum Route {
+    Call,
+    Show,
+    Status,
+    Join,
+    Ready,
+    Document,
+    Admin(Admin),
+}
+
+/// Routes for a token that allows `admin`.
+#[derive(Clone, Copy, Debug)]
+enum Admin {
+    List,
+    Spawn,
+    End,
+    Migrate,
+    Why,
+    Upload,
+    Invite,
+    Leave,
+    Quarantine,
+    Faults,
+}
+
+/// Method, path and route of each operation.
+const OPERATIONS: [(&str, &str, Route); 16] = [
+    ("POST", "/federation/agents/{id}/call", Route::Call),
+    ("GET", "/federation/agents/{id}", Route::Show),
+    ("GET", "/federation/status", Route::Status),
+    ("POST", "/federation/join", Route::Join),
+    ("GET", "/ready", Route::Ready),
+    ("GET", "/openapi.json", Route::Document),
+    ("GET", "/federation/agents", Route::Admin(Admin::List)),
+    ("POST", "/federation/agents", Route::Admin(Admin::Spawn)),
+    ("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
+    ("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)),
+    ("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    ("POST", "/federation/programs", Route::Admin(Admin::Upload)),
+    ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
+    ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
+    ("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)),
+    ("PUT", "/faults", Route::Admin(Admin::Faults)),
+];
+
+const DOCUMENT: &str = include_str!("openapi.json");
+
+/// What all requests share.
+pub(super) struct Api {
+    config: NodeConfig,
+    genesis: Hash256,
+    votes: bool,
+    peers: Peers,
+    life: Handle,
+    limits: Limits,
+    tokens: auth::Tokens,
+    bodies: Budget,
+    sessions: Mutex<call::Sessions>,
+    /// One uploaded program compiles at a time.
+    compiler: Semaphore,
+}
+
+/// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    config: NodeConfig,
+    genesis: Hash256,
+    peers: Peers,
+    life: Handle,
+    seed: u64,
+) -> io::Error {
+    let tls = match crate::tls::api_acceptor(&config) {
+        Ok(tls) => tls,
+        Err(error) => return io::Error::other(error),
+    };
+    let (limits, votes) = (Limits::default(), config.cluster.with_role(Role::Voter).contains(&config.node.id));
+    let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
+    let sessions = Mutex::new(call::Sessions::new(seed));
+    let api = Api { config, genesis, votes, peers, life, limits, tokens, bodies, sessions, compiler };
+    match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
+}
+
+impl Api {
+    pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
+        let (head, body) = request.into_parts();
+        let (path, id) = match head.uri.path().strip_prefix("/federation/agents/") {
+            Some(rest) => {
+                let (id, action) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                (format!("/federation/agents/{{id}}{action}"), id)
+            }
+            None => (head.uri.path().to_owned(), ""),
+        };
+        let known = OPERATIONS.iter().filter(|(_, known, _)| *known == path);
+        let answer = match known.clone().find(|(method, ..)| *method == head.method) {
+            Some((.., route)) => self.dispatch(activity, *route, id, &head, body).await,
+            None => return route::unknown(&self.peers, known.map(|(method, ..)| *method).collect(), &head),
+        };
+        answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
+    }
+
+    async fn dispatch(
+        &self,
+        activity: &Activity,
+        route: Route,
+        id: &str,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
+        match route {
+            Route::Call => self.call(&*capability()?, id, body).await,
+            Route::Show => self.show(&*capability()?, id).await,
+            Route::Status => self.status(&*capability()?).await,
+            Route::Join => self.join(body).await,
+            Route::Ready => match self.with(|life| life.clock.now().mono < life.node.lease_end()).await? {
+                true => Ok(body::json(&json!({ "ready": true }))),
+                false => Err(Problem::unavailable("not-ready", "the node has no lease from the cluster group")),
+            },
+            Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
+            Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
+        }
+    }
+
+    async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
+        auth::permit(by, Operation::Admin, "")?;
+        let answer = match route {
+            Admin::List => return self.list().await,
+            Admin::Why => return self.why(id).await,
+            Admin::Spawn => self.spawn(body).await,
+            Admin::End => self.end(id).await,
+            Admin::Migrate => self.migrate(id, body).await,
+            Admin::Upload => self.upload(body).await,
+            Admin::Invite => self.invite(body).await,
+            Admin::Leave => self.remove(Command::Leave, body).await,
+            Admin::Quarantine => self.remove(Command::Quarantine, body).await,
+            Admin::Faults => {
+                let faults = self.read_json(body, admin::FAULTS).await?;
+                admin::inject(&self.config, &self.peers, &self.with(|life| life.disks()).await?, &faults)
+            }
+        };
+        let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
+        tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
+        answer
+    }
+
+    async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
+        body::parse(&self.bodies.read(body, body::SMALL_BYTES, self.limits.stall).await?.0, shape)
+    }
+
+    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Life) -> T + Send + 'static) -> Result<T, Problem> {
+        self.life.with(work).await.ok_or_else(Problem::stopped)
+    }
+
+    /// Looks at this node's replica, which may be behind. A node without one redirects to a voter.
+    async fn look<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Life, &Cluster) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.require_vote()?;
+        self.with(|life| look(life, life.cluster().ok_or_else(Problem::stopped)?)).await?
+    }
+
+    fn require_vote(&self) -> Result<(), Problem> {
+        if self.votes {
+            return Ok(());
+        }
+        let voters = self.config.cluster.with_role(Role::Voter);
+        let voter = self.peers.list().into_iter().find(|peer| peer.connected && voters.contains(&peer.node));
+        Err(Problem::not_leader(voter.map(|peer| peer.node)))
+    }
+
+    async fn in_time<T, E>(&self, answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
+        let timeout = self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
+        Ok(tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok).ok_or(ProposeError::TimedOut)?)
+    }
+
+    /// Commits a command, or makes an empty read without one. Only the group's leader does so.
+    async fn ask(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
+        self.require_vote()?;
+        match self.in_time(self.with(move |life| life.ask(group, command)).await?).await? {
+            Outcome::Applied { result, .. } | Outcome::Read { result, .. } => Ok(result),
+            Outcome::NotLeader { leader } => Err(Problem::not_leader(leader)),
+            Outcome::Overloaded => Err(ProposeError::Overloaded.into()),
+            Outcome::TooLarge { limit, .. } => Err(Problem::too_large("this command", limit as usize)),
+            Outcome::Unknown | Outcome::Accepted { .. } | Outcome::Replied(_) => {
+                Err(ProposeError::LeadershipLost.into())
+            }
+        }
+    }
+
+    /// Afterwards this node's replica has all that was decided before the request.
+    async fn catch_up(&self) -> Result<(), Problem> {
+        self.ask(CLUSTER, None).await.map(drop).map_err(|problem| match problem.code() {
+            "unknown-outcome" => Problem::not_leader(None),
+            _ => problem,
+        })
+    }
+
+    async fn decide(&self, command: &Command) -> Result<(), Problem> {
+        let answer: Option<Result<(), Refusal>> = decode(&self.ask(CLUSTER, Some(encode(command))).await?);
+        Ok(answer.unwrap_or(Err(Refusal::Malformed))?)
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let detail = refusal.to_string();
+        match refusal {
+            Refusal::Join(_) => Self::new(StatusCode::FORBIDDEN, "not-admitted", detail),
+            Refusal::BadSpec => Self::malformed(detail),
+            _ => Self::conflict("refused", detail),
+        }
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn the_document_lists_the_routers_operations_and_which_need_a_token() {
+    let document: serde_json::Value = serde_json::from_str(DOCUMENT).unwrap();
+    let items = document["paths"].as_object().unwrap().values().flat_map(|item| item.as_object().unwrap().keys());
+    assert_eq!(items.filter(|name| *name != "parameters").count(), OPERATIONS.len());
+    for (method, path, route) in OPERATIONS {
+        let operation = &document["paths"][path][method.to_lowercase()];
+        assert!(operation["responses"]["200"].is_object(), "{method} {path}");
+        let is_open = matches!(route, Route::Join | Route::Ready | Route::Document);
+        assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
+    }
+}

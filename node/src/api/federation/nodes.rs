@@ -1,0 +1,130 @@
+//! The status of a federation, and how nodes join and leave it.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::cluster::{Command, Health, Refusal};
+use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions};
+use quorumscope_federation::rules::Rules;
+use quorumscope_federation::types::Kind;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::Api;
+use crate::api::admin::Named;
+use crate::api::body::{self, Response};
+use crate::api::problem::Problem;
+use crate::federation::{self, GROUPS, Invitation};
+use crate::token::Capability;
+
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Invite {
+    expires_ms: u64,
+    host: bool,
+    invite: bool,
+}
+
+impl Default for Invite {
+    fn default() -> Self {
+        Self { expires_ms: 3_600_000, host: true, invite: false }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Join {
+    application: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Remove {
+    node: Named,
+}
+
+impl Api {
+    /// Any token may see the status.
+    pub(super) async fn status(&self, _by: &Capability) -> Result<Response, Problem> {
+        let (own, peers) = (self.config.node.id, self.peers.clone());
+        let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
+        zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
+        let id = format!("{:016x}", self.config.cluster.id);
+        let status = self.look(move |life, cluster| {
+            let nodes = cluster.roster.members().iter().map(|(node, admission)| {
+                let profile = admission.applicant.profile;
+                let health = match cluster.members.get(node).map(|member| member.health) {
+                    _ if admission.quarantined => "quarantined",
+                    _ if admission.departure == Some(Departure::Left) => "left",
+                    Some(Health::Up) if admission.departure.is_some() => "leaving",
+                    Some(Health::Up) => "up",
+                    Some(Health::Suspect(..)) => "suspect",
+                    Some(Health::Down) | None => "down",
+                };
+                let copies = || cluster.hosted(*node).filter_map(|agent| cluster.agents.get(&agent));
+                let free = copies().fold(profile.capacity, |free, agent| free.less(agent.spec.need));
+                json!({
+                    "node": node.to_string(),
+                    "zone": zones.iter().find(|name| federation::zone(name) == profile.zone),
+                    "votes": profile.kind == Kind::Voter,
+                    "health": health,
+                    "api": peers.api_of(*node),
+                    "agents": copies().filter(|agent| agent.holder() == Some(*node)).count(),
+                    "copies": copies().count(),
+                    "capacity": profile.capacity,
+                    "free": free,
+                })
+            });
+            let leader = |group| life.leader(group).map(|leader| leader.to_string());
+            let leaders: Map<_, _> =
+                GROUPS.iter().map(|(group, name)| ((*name).into(), leader(*group).into())).collect();
+            let living = || cluster.agents.values().filter(|agent| !agent.ended);
+            Ok(json!({
+                "node": own.to_string(),
+                "cluster": id,
+                "applied": cluster.index,
+                "leaders": Value::Object(leaders),
+                "nodes": nodes.collect::<Vec<_>>(),
+                "agents": living().count(),
+                "pending": living().filter(|agent| agent.holder().is_none()).count(),
+            }))
+        });
+        Ok(body::json(&status.await?))
+    }
+
+    pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
+        let Invite { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
+        if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
+            return Err(Problem::malformed("an invitation lasts from 1 ms to 24 hours; choose such a time"));
+        }
+        // The voters are founders, who may grant every permission.
+        self.require_vote()?;
+        let lasts = Duration::from_millis(expires_ms);
+        let invitation = Invitation::issue(&self.config, self.genesis, lasts, Permissions { host, invite });
+        let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
+        Ok(body::json(&json!({ "invitation": invitation.to_string() })))
+    }
+
+    /// The application is the credential. The leader judges it first, so that a stranger cannot fill the log.
+    pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
+        let Join { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
+        let malformed = || Problem::malformed("this is not an application; `quorumscope federation join` makes one");
+        let application = federation::read_application(&application).ok_or_else(malformed)?;
+        self.catch_up().await?;
+        let judged = self.look(move |life, cluster| {
+            let now = life.clock.now().wall.max(cluster.log_time);
+            Ok(cluster.roster.clone().admit(&application, now, Rules::default()).map_err(Refusal::Join)?)
+        });
+        judged.await?;
+        self.decide(&Command::Join(Box::new(application))).await?;
+        tracing::info!(peer = %application.applicant.node, "admitted a node");
+        Ok(body::json(&json!({ "node": application.applicant.node.to_string() })))
+    }
+
+    pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
+        let Remove { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        self.decide(&command(node)).await?;
+        Ok(body::json(&json!({ "node": node.to_string() })))
+    }
+}

@@ -1,0 +1,109 @@
+//! The state machines of a voter, as one type.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::entry::Entry;
+use quorumscope_core::executor::Machine;
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, LogIndex, Wall};
+use quorumscope_federation::cluster::{Choice, Chore, ClusterGroup, Decision};
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::types::AgentId;
+
+use super::programs::Programs;
+
+/// A replica remembers this many decisions about each agent.
+const MAX_REASONS: usize = 12;
+
+/// An explanation keeps this many of the best nodes, and this many of the filtered ones.
+const MAX_NODES: usize = 9;
+
+#[derive(Clone, Debug)]
+pub(super) enum Replica {
+    Cluster(Box<ClusterGroup>, Reasons),
+    Data(DataGroup),
+    Programs(Programs),
+}
+
+/// The latest decisions about each agent, each with its entry. They are for people, and no snapshot holds them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reasons(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>);
+
+impl Reasons {
+    /// A decision about a node is the cause of what the same entry decides about agents.
+    fn note(&mut self, index: LogIndex, decisions: &[Decision]) {
+        let mut cause: Option<&Decision> = None;
+        for decision in decisions {
+            let mut kept = decision.clone();
+            if let Decision::Placed { choice: Choice::Scheduled(Some(why)), .. } | Decision::Pending(_, Some(why)) =
+                &mut kept
+            {
+                why.ranked = why.ranked.iter().copied().take(MAX_NODES).collect();
+                why.filtered = why.filtered.iter().copied().take(MAX_NODES).collect();
+            }
+            match *decision {
+                Decision::Placed { agent, .. }
+                | Decision::Pending(agent, _)
+                | Decision::Resumed(_, agent, _)
+                | Decision::Aborted(agent, ..)
+                | Decision::Ended(agent) => {
+                    let reasons = self.0.entry(agent).or_default();
+                    let is_first = reasons.back().is_none_or(|(last, _)| *last != index);
+                    reasons.extend(cause.filter(|_| is_first).cloned().map(|cause| (index, cause)));
+                    reasons.push_back((index, kept));
+                    reasons.drain(..reasons.len().saturating_sub(MAX_REASONS));
+                }
+                Decision::Done(Chore::Drop(agent)) => drop(self.0.remove(&agent)),
+                Decision::Reported(..) | Decision::Done(_) => {}
+                _ => cause = Some(decision),
+            }
+        }
+    }
+}
+
+impl Replica {
+    fn inner(&self) -> &dyn Machine {
+        match self {
+            Self::Cluster(group, _) => &**group,
+            Self::Data(group) => group,
+            Self::Programs(group) => group,
+        }
+    }
+}
+
+impl Machine for Replica {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        match self {
+            Self::Cluster(group, reasons) => {
+                let applied = group.apply(entry);
+                reasons.note(entry.index, group.decisions());
+                applied
+            }
+            Self::Data(group) => group.apply(entry),
+            Self::Programs(group) => group.apply(entry),
+        }
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        self.inner().read(query)
+    }
+
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        self.inner().snapshot(ranges)
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        match self {
+            Self::Cluster(group, reasons) => group.restore(snapshot).map(|()| reasons.0.clear()),
+            Self::Data(group) => group.restore(snapshot),
+            Self::Programs(group) => group.restore(snapshot),
+        }
+    }
+
+    fn next_expiry(&self) -> Option<Wall> {
+        self.inner().next_expiry()
+    }
+}

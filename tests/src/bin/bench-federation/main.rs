@@ -1,0 +1,129 @@
+//! A federation of five processes in three zones: recovery, live migration and placements.
+//!
+//! Run it with `cargo xtask bench-federation`. Each measurement starts a new cluster, and panics if an answer is wrong.
+
+mod migration;
+mod recovery;
+
+use std::path::PathBuf;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::{Parser, ValueEnum, value_parser};
+use quorumscope_tests::cluster::{Cluster, Plan, number};
+use quorumscope_tests::federation::{self, Caller, ask, status};
+use quorumscope_tests::{PATIENCE, eventually, percentile};
+use serde_json::json;
+
+/// The agents of one request. One entry places up to 1,024.
+const BATCH: usize = 1_000;
+
+/// The clients that start agents at the same time.
+const SPAWNERS: usize = 2;
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Measure {
+    Recovery,
+    Migration,
+    Placements,
+}
+
+/// Measures a federation of real processes and prints Markdown tables. Progress goes to standard error.
+#[derive(Parser)]
+struct Options {
+    /// The `quorumscope` program
+    #[arg(long, default_value = "target/release/quorumscope")]
+    binary: PathBuf,
+    /// What to measure
+    #[arg(long, value_delimiter = ',', default_value = "recovery,migration,placements")]
+    measure: Vec<Measure>,
+    /// The emulated one-way delay between zones
+    #[arg(long, default_value = "5ms")]
+    latency: String,
+    /// How often a zone is killed
+    #[arg(long, default_value_t = 12, value_parser = value_parser!(u16).range(1..=1_000))]
+    kills: u16,
+    /// The agents in each killed zone
+    #[arg(long, default_value_t = 40, value_parser = value_parser!(u16).range(1..=500))]
+    agents: u16,
+    /// How often the large agent moves
+    #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=1_000))]
+    moves: u16,
+    /// Its state, in millions of bytes
+    #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..=66))]
+    state_mb: u16,
+    /// The agents to place, in thousands
+    #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=65))]
+    thousands: u16,
+    /// Holds the data folders; its disk is the one measured
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    folder: PathBuf,
+}
+
+impl Options {
+    fn launch(&self) -> Cluster {
+        let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", self.latency);
+        let parent = std::path::absolute(&self.folder).expect("the folder has a path");
+        Cluster::launch(Plan { parent, ..federation::plan(&self.binary, 5, &shape) })
+    }
+}
+
+fn main() {
+    let options = Options::parse();
+    let cores = thread::available_parallelism().map_or(0, usize::from);
+    println!("Five processes in three zones, {} apart, on {cores} cores.", options.latency);
+    for measure in &options.measure {
+        match measure {
+            Measure::Recovery => recovery::measure(&options),
+            Measure::Migration => migration::measure(&options),
+            Measure::Placements => placements(&options),
+        }
+    }
+}
+
+/// Prints a row: the label, the number of samples, their median, their 99th percentile and their maximum.
+fn row(label: &str, mut samples: Vec<Duration>) {
+    samples.sort_unstable();
+    let cell = |percent| percentile(&samples, percent).map_or("-".into(), |time| format!("{} ms", time.as_millis()));
+    println!("| {label} | {} | {} | {} | {} |", samples.len(), cell(50), cell(99), cell(100));
+}
+
+/// A placement counts when the leader has applied its entry. The hosts start the agents meanwhile, on the same cores.
+fn placements(options: &Options) {
+    println!("\n| agents | all placed after | placements a second | the last of each host answers after |");
+    println!("| ---: | ---: | ---: | ---: |");
+    for _ in 0..3 {
+        let (cluster, batches) = (options.launch(), usize::from(options.thousands));
+        let leader = eventually("a node leads", || number(&status(&cluster)["leaders"]["cluster"]));
+        let spawn = |first| {
+            let mut connection = cluster.connect(leader, PATIENCE);
+            for batch in (first..batches).step_by(SPAWNERS) {
+                let agents = json!({ "name": format!("b{batch}"), "program": "counter", "count": BATCH });
+                let reply = connection.ask("POST /federation/agents", &agents.to_string());
+                if !reply.is_ok_and(|reply| reply.status == 200) {
+                    ask(&cluster, "POST /federation/agents", &agents);
+                }
+            }
+        };
+        let start = Instant::now();
+        thread::scope(|scope| (0..SPAWNERS).for_each(|first| drop(scope.spawn(move || spawn(first)))));
+        let mut connection = cluster.connect(leader, PATIENCE);
+        eventually("all agents are placed", || {
+            let status = connection.ask("GET /federation/status", "").ok()?.json();
+            (status["agents"] == batches * BATCH && status["pending"] == 0).then_some(())
+        });
+        let placed = start.elapsed().as_secs_f64();
+
+        // A host starts its agents in the order of their numbers.
+        let list = ask(&cluster, "GET /federation/agents", &json!(null));
+        let agents = list["agents"].as_array().expect("the answer has a list");
+        for node in cluster.nodes() {
+            let last = agents.iter().rfind(|agent| number(&agent["host"]) == Some(node));
+            if let Some(name) = last.and_then(|agent| agent["name"].as_str()) {
+                Caller::new(&cluster, name, "last", 0).increment();
+            }
+        }
+        let (count, served) = (agents.len(), start.elapsed().as_secs_f64());
+        println!("| {count} | {placed:.2} s | {:.0} | {served:.2} s |", count as f64 / placed);
+    }
+}

@@ -1,0 +1,102 @@
+//! How long after the death of a zone does each of its agents answer a write again?
+//!
+//! Each round starts new counters in one zone, half of them with a standby. Each counter has one client, which checks
+//! every count. SIGKILL then ends the zone's processes. Two of three rounds kill the zone of a group's leader.
+
+use std::collections::BTreeMap;
+use std::sync::{Barrier, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorumscope_tests::cluster::{Cluster, number};
+use quorumscope_tests::eventually;
+use quorumscope_tests::federation::{Caller, ask, status};
+use serde_json::{Value, json};
+
+use crate::{Options, row};
+
+/// A client's pause between two increments.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The nodes take the three zones in turn.
+fn zone(node: u16) -> usize {
+    usize::from(node - 1) % 3
+}
+
+/// The zones that lead the cluster group and the data group.
+fn leading(cluster: &Cluster) -> [usize; 2] {
+    eventually("both groups have a leader", || {
+        let leaders = &status(cluster)["leaders"];
+        Some([zone(number(&leaders["cluster"])?), zone(number(&leaders["data"])?)])
+    })
+}
+
+pub fn measure(options: &Options) {
+    let (mut cluster, mut rows) = (options.launch(), BTreeMap::<_, (u32, Vec<_>)>::new());
+    let mut increments = 0;
+    for round in 0..usize::from(options.kills) {
+        let leaders = leading(&cluster);
+        let victim = leaders.get(round % 3).copied().or((0..3).find(|zone| !leaders.contains(zone))).unwrap_or(0);
+        let (label, times, acknowledged) = kill(&mut cluster, options, round, victim);
+        eprintln!("round {round}: the zone led {label}; {:?} at most", times.iter().max().copied().unwrap_or_default());
+        increments += acknowledged;
+        let (kills, samples) = rows.entry(label).or_default();
+        *kills += 1;
+        samples.extend(times);
+    }
+    println!(
+        "\n| the killed zone led | kills | agents | p50 | p99 | max |\n| --- | ---: | ---: | ---: | ---: | ---: |"
+    );
+    rows.iter().for_each(|(label, (kills, times))| row(&format!("{label} | {kills}"), times.clone()));
+    row(&format!("all | {}", options.kills), rows.into_values().flat_map(|(_, times)| times).collect());
+    println!("\nNone of {increments} acknowledged increments was lost or doubled.");
+}
+
+/// Returns what the zone led, the time of each of its agents, and the number of checked increments.
+fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -> (&'static str, Vec<Duration>, u64) {
+    let doomed: Vec<_> = cluster.nodes().into_iter().filter(|node| zone(*node) == victim).collect();
+    let spawn = |place: u16| {
+        let (name, zone) = (format!("r{round}-{place}"), ["a", "b", "c"][victim]);
+        json!({ "name": name, "program": "counter", "zone": zone, "replicas": 1 + place % 2 })
+    };
+    let specs: Vec<_> = (0..options.agents).map(spawn).collect();
+    let name = |spec: &Value| spec["name"].as_str().unwrap_or_default().to_owned();
+    let (serving, killed) = (Barrier::new(specs.len() + 1), OnceLock::<Instant>::new());
+    let client = |mut caller: Caller| {
+        let is_doomed = |answer: &Value| number(&answer["host"]).is_some_and(|host| doomed.contains(&host));
+        let mut last = caller.increment();
+        serving.wait();
+        loop {
+            let answer = caller.increment();
+            if let Some(killed) = killed.get().filter(|_| !is_doomed(&answer)) {
+                let time = is_doomed(&last).then(|| killed.elapsed());
+                return (time, caller.increment()["number"].as_u64().unwrap_or_default());
+            }
+            last = answer;
+            thread::sleep(PAUSE);
+        }
+    };
+    thread::scope(|scope| {
+        let cluster = &*cluster;
+        specs.iter().for_each(|spec| drop(scope.spawn(move || ask(cluster, "POST /federation/agents", spec))));
+    });
+    let (label, results): (_, Vec<_>) = thread::scope(|scope| {
+        let callers = specs.iter().enumerate().map(|(place, spec)| Caller::new(cluster, &name(spec), "s", place));
+        let clients: Vec<_> = callers.map(|caller| scope.spawn(|| client(caller))).collect();
+        serving.wait();
+        // The kills fall at different moments of the probe interval.
+        thread::sleep(Duration::from_millis(500 + round as u64 * 67 % 250));
+        let label = match leading(cluster).map(|zone| zone == victim) {
+            [true, true] => "both groups",
+            [true, false] => "the cluster group",
+            [false, true] => "the data group",
+            [false, false] => "no group",
+        };
+        killed.get_or_init(Instant::now);
+        cluster.kill(&doomed);
+        (label, clients.into_iter().map(|client| client.join().expect("each count is right")).collect())
+    });
+    doomed.iter().for_each(|node| cluster.start(*node));
+    doomed.iter().for_each(|node| cluster.await_applied(*node, 0));
+    (label, results.iter().filter_map(|(time, _)| *time).collect(), results.iter().map(|(_, count)| count).sum())
+}

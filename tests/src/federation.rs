@@ -1,0 +1,91 @@
+//! A federation of real processes, and a client of its agents.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Plan};
+use crate::eventually;
+use crate::http::Connection;
+
+/// A node gives up a request after 5 s.
+const ATTEMPT: Duration = Duration::from_secs(6);
+
+/// A federation of voters in the zones a, b and c. `options` are further options of `keys generate`.
+pub fn plan(binary: &Path, nodes: u16, options: &str) -> Plan {
+    Plan { nodes, federation: Some(format!("--zones a,b,c {options}")), ..Plan::new(binary, "raft") }
+}
+
+/// Sends a request until a node takes it, and returns the answer. It must succeed.
+#[track_caller]
+pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
+    let reply = cluster.insist(request, "", &if body.is_null() { String::new() } else { body.to_string() });
+    assert_eq!(reply.status, 200, "{request}: {reply:?}");
+    reply.json()
+}
+
+/// What the leader says about an agent.
+#[track_caller]
+pub fn agent(cluster: &Cluster, name: &str) -> Value {
+    ask(cluster, &format!("GET /federation/agents/{name}"), &Value::Null)
+}
+
+/// What a voter says about the federation.
+#[track_caller]
+pub fn status(cluster: &Cluster) -> Value {
+    ask(cluster, "GET /federation/status", &Value::Null)
+}
+
+/// A client of one agent, with a session. It turns to the next voter when one fails.
+#[derive(Debug)]
+pub struct Caller {
+    request: String,
+    session: String,
+    number: u64,
+    connections: Vec<Connection>,
+}
+
+impl Caller {
+    /// A client that begins at the voter `first`, counted from 0 and modulo their number.
+    pub fn new(cluster: &Cluster, agent: &str, session: &str, first: usize) -> Self {
+        let mut connections: Vec<_> = cluster.nodes().into_iter().map(|node| cluster.connect(node, ATTEMPT)).collect();
+        connections.rotate_left(first % usize::from(cluster.plan.nodes));
+        Self {
+            request: format!("POST /federation/agents/{agent}/call"),
+            session: session.into(),
+            number: 0,
+            connections,
+        }
+    }
+
+    /// Sends the session's next request until it is answered.
+    #[track_caller]
+    pub fn call(&mut self, body: Value) -> Value {
+        self.number += 1;
+        self.repeat(body)
+    }
+
+    /// Sends a request under the last number.
+    #[track_caller]
+    pub fn repeat(&mut self, mut body: Value) -> Value {
+        body["session"] = json!({ "id": self.session, "number": self.number });
+        let body = body.to_string();
+        let reply = eventually(&format!("`{}` is answered", self.request), || {
+            let reply = self.connections[0].ask(&self.request, &body).ok();
+            let reply = reply.filter(|reply| !reply.is_refusal() && reply.status != 504);
+            self.connections.rotate_left(usize::from(reply.is_none()));
+            reply
+        });
+        assert_eq!(reply.status, 200, "{}: {reply:?}", self.request);
+        reply.json()
+    }
+
+    /// Adds 1 to a counter that has no other client. The count must be the number of this client's requests.
+    #[track_caller]
+    pub fn increment(&mut self) -> Value {
+        let answer = self.call(json!({ "number": 1 }));
+        assert_eq!(answer["number"], self.number, "{}: an increment is lost or doubled: {answer}", self.request);
+        answer
+    }
+}

@@ -1,0 +1,157 @@
+//! Agents on real processes. A loaded machine may suspect a node at any moment, and the tests allow for that.
+
+use std::fs;
+
+use quorumscope_tests::cluster::{Cluster, number};
+use quorumscope_tests::eventually;
+use quorumscope_tests::federation::{self, Caller, agent, status};
+use serde_json::{Value, json};
+
+use super::binary;
+
+/// Its logs are short, so a restart reads snapshots.
+fn launch(nodes: u16) -> Cluster {
+    let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
+    let cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
+    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/counter.wat")).unwrap();
+    cluster
+}
+
+fn host(cluster: &Cluster, name: &str) -> u16 {
+    eventually("the agent has a host", || number(&agent(cluster, name)["host"]))
+}
+
+/// Runs a command that is safe to repeat.
+fn insist(cluster: &Cluster, command: &str) -> String {
+    eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
+}
+
+fn move_to(cluster: &Cluster, name: &str, node: u16) {
+    eventually("the agent has moved", || {
+        let _ = cluster.try_run(&format!("agent migrate {name} --to n{node}"));
+        (host(cluster, name) == node).then_some(())
+    });
+}
+
+fn invite(cluster: &Cluster, options: &str) -> String {
+    insist(cluster, format!("federation invite {options}").trim())
+}
+
+/// The first bootstrap address does not answer.
+fn join(cluster: &Cluster, node: u16, invitation: &str) -> Result<String, String> {
+    fs::write(cluster.site.folder.join("invitation"), invitation).unwrap();
+    let [dead, living] = [9, 1].map(|node| format!("--bootstrap http://127.0.0.1:{}", cluster.site.port + node));
+    let config = format!("--config cluster/n{node}/node.toml --timeout 60s");
+    cluster.try_run(&format!("federation join {config} --invitation invitation {dead} {living}"))
+}
+
+#[test]
+fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart_of_all() {
+    let mut cluster = launch(3);
+    insist(&cluster, "agent run own.wat --replicas 2");
+    insist(&cluster, "agent run queue");
+    let (mut counter, mut queue) = (Caller::new(&cluster, "own", "s", 0), Caller::new(&cluster, "queue", "s", 1));
+    // The queue's state needs several loads.
+    let job = |number: usize| format!("{number:09}").repeat(7_000);
+    for number in 0..20 {
+        counter.increment();
+        queue.call(json!({ "text": format!("+{}", job(number)) }));
+    }
+    for name in ["own", "queue"] {
+        move_to(&cluster, name, host(&cluster, name) % 3 + 1);
+    }
+    let before = counter.increment();
+    assert!(insist(&cluster, "agent why own").contains("holder"));
+
+    let killed = host(&cluster, "own");
+    cluster.kill(&[killed]);
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], before["number"], "a retry gets the first answer");
+    assert_ne!(number(&counter.increment()["host"]), Some(killed));
+
+    cluster.kill(&cluster.others(killed));
+    cluster.start_all();
+    assert_eq!(counter.increment()["number"], 23);
+    assert_eq!(cluster.run("agent call own --number 7 --timeout 60s"), "30\n");
+    assert_eq!(insist(&cluster, "agent call own --number 7 --read"), "37\n");
+    assert_eq!(insist(&cluster, "agent call own --read"), "30\n");
+    (0..20).for_each(|number| assert!(queue.call(json!({ "text": "-" }))["text"] == job(number), "job {number}"));
+
+    let _ = cluster.try_run("agent stop own --timeout 60s");
+    eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
+    assert!(cluster.try_run("agent call own").is_err());
+}
+
+#[test]
+fn a_node_whose_disk_hangs_loses_its_agents() {
+    let cluster = launch(3);
+    insist(&cluster, "agent run counter");
+    let slow = host(&cluster, "counter");
+    let mut counter = Caller::new(&cluster, "counter", "s", slow.into());
+    cluster.inject(slow, &json!({ "disk_hangs": true }));
+    eventually("another node answers", || (number(&counter.increment()["host"]) != Some(slow)).then_some(()));
+}
+
+#[test]
+fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantine() {
+    let mut cluster = launch(1);
+    insist(&cluster, "agent run own.wat");
+    let mut counter = Caller::new(&cluster, "own", "s", 0);
+    for (node, command, health) in [(2, "leave", "left"), (3, "quarantine", "quarantined")] {
+        cluster.run("keys add --dir cluster --zone b");
+        join(&cluster, node, &invite(&cluster, "")).unwrap();
+        cluster.start(node);
+        move_to(&cluster, "own", node);
+        counter.increment();
+        let redirected = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
+        assert_eq!(redirected.unwrap().status, 307);
+
+        insist(&cluster, &format!("federation {command} n{node}"));
+        assert!(!cluster.await_exit(node).success());
+        assert!(cluster.log(node).contains("join the machine as a new node"));
+        assert_eq!(counter.increment()["host"], "n1");
+        assert_eq!(status(&cluster)["nodes"][usize::from(node) - 1]["health"], health);
+    }
+}
+
+#[test]
+fn each_wrong_invitation_gets_its_own_sentence() {
+    let (cluster, other) = (launch(1), launch(1));
+    (0..2).for_each(|_| drop(cluster.run("keys add --dir cluster")));
+    let (good, expired) = (invite(&cluster, ""), invite(&cluster, "--expires 1ms"));
+    // This character lies in the signature, which precedes the secret's 43.
+    let mut forged = good.trim().as_bytes().to_vec();
+    let place = forged.len() - 70;
+    forged[place] = if forged[place] == b'A' { b'B' } else { b'A' };
+    join(&cluster, 2, &good).unwrap();
+    for (invitation, sentence) in [
+        (expired, "the token has expired"),
+        (String::from_utf8(forged).unwrap(), "no member of this cluster signed this token"),
+        (invite(&other, ""), "the token is for another cluster"),
+        (good, "n2 has used this token already"),
+        (invite(&cluster, "--no-host"), "the token does not grant the permissions"),
+    ] {
+        let refusal = join(&cluster, 3, &invitation).unwrap_err();
+        assert!(refusal.starts_with(&format!("quorumscope: {sentence}")) && refusal.lines().count() == 1, "{refusal}");
+    }
+    assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
+}
+
+#[test]
+fn a_token_reaches_only_its_own_agents_and_sessions() {
+    let mut cluster = launch(1);
+    ["app-1", "other"].iter().for_each(|name| drop(insist(&cluster, &format!("agent run counter --name {name}"))));
+    Caller::new(&cluster, "app-1", "s", 0).increment();
+    cluster.token = cluster.run("keys token --dir cluster --subject app --allow set --prefix app-").trim().into();
+    let answer: Value = Caller::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
+    assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
+    for (request, body) in [
+        ("POST /federation/agents/other/call", "{}"),
+        ("POST /federation/agents/app-1/call", r#"{"read":true}"#),
+        ("POST /federation/agents/app-1/migrate", "{}"),
+        ("POST /federation/invitations", "{}"),
+    ] {
+        assert_eq!(cluster.insist(request, "", body).status, 403, "{request}");
+    }
+    cluster.token.clear();
+    assert_eq!(cluster.insist("GET /federation/status", "", "").status, 401);
+}
