@@ -142,6 +142,12 @@ impl Node {
         self.next_tick
     }
 
+    /// The program of an agent of which it has a copy.
+    #[must_use]
+    pub fn program_of(&self, agent: AgentId) -> Option<&str> {
+        self.copies.get(&agent).map(AgentCopy::program)
+    }
+
     /// Does what is due.
     pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
         self.next_tick = now + self.config.timing.tick();

@@ -89,6 +89,8 @@ impl World {
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
+        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        let chunk = if script.seed.is_multiple_of(2) { 64 } else { 200 };
         let mut world = Self {
             script: script.clone(),
             options: options.clone(),
@@ -99,7 +101,10 @@ impl World {
             clients: Vec::new(),
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
-                Observed::Data(DataGroup::new(options.rules).with_sessions(script.sessions), observer.clone()),
+                Observed::Data(
+                    DataGroup::new(options.rules).with_sessions(script.sessions).with_chunks(chunk),
+                    observer.clone(),
+                ),
             ],
             observer,
             steps: Vec::new(),
