@@ -1,5 +1,7 @@
 //! `quorumscope federation`: simulates agents that survive their machines.
 
+mod shards;
+
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::Read as _;
@@ -15,6 +17,7 @@ use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::scenario::{self, Player, Scenario};
+use quorumscope_federation::shard;
 use quorumscope_federation::sim::measure::detector::{self, Method};
 use quorumscope_federation::sim::measure::{scheduler, topology};
 use quorumscope_federation::sim::{self, Coverage, Options, Report, Script, draw, named};
@@ -23,6 +26,7 @@ use quorumscope_federation::topology::Topology;
 use crate::failure::Failure;
 use crate::number::whole;
 use crate::report::{exit_code, print};
+use shards::Switch;
 
 /// Simulate a federation of agents, or show and change the nodes of a running one
 #[derive(Debug, clap::Args)]
@@ -63,9 +67,12 @@ struct Run {
     /// Run this case of `explore --migration`
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
     kills: Option<usize>,
+    /// Run this seed of `explore --shards`
+    #[arg(long, conflicts_with_all = ["script", "kills"])]
+    shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
-    without: Vec<Rule>,
+    without: Vec<Switch>,
     /// First drop the steps that a failure does not need
     #[arg(long)]
     shrink: bool,
@@ -82,9 +89,12 @@ struct Explore {
     /// For each seed, kill either end of a move at each step and both at each pair of steps: 48 cases
     #[arg(long)]
     migration: bool,
+    /// Check sharded keys, with ranges that split and move
+    #[arg(long, conflicts_with = "migration")]
+    shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
-    without: Vec<Rule>,
+    without: Vec<Switch>,
     /// The number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
@@ -107,7 +117,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Explore(explore) => return sweep(explore),
         Command::Members(command) => return crate::native::members::run(command),
         Command::Rules => {
-            Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
+            let of_shards = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
+            let mut rules = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).chain(of_shards);
+            rules.try_for_each(|(name, sentence)| print(&format!("{name:<21} {sentence}\n")))
         }
         Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
         Command::Measure { picture: Some(_), .. } => {
@@ -119,8 +131,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn options(without: &[Rule]) -> Options {
-    Options { rules: without.iter().copied().fold(Rules::default(), Rules::without), ..Options::default() }
+fn options(without: &[Switch]) -> Options {
+    let rules = without.iter().filter_map(Switch::of_agents).fold(Rules::default(), Rules::without);
+    Options { rules, ..Options::default() }
 }
 
 /// The script of a seed: a case of killed moves, numbered from 1, or heavy faults.
@@ -135,12 +148,16 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
         return tell_file(Path::new(file), run);
     }
+    if let Some(script) = shards::script(run) {
+        return shards::tell(script, run.shrink);
+    }
     let mut script = match &run.script {
         None => drawn(run.seed.unwrap_or(1), run.kills),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
-                "there is no script \"{name}\": name a rule, or one of {}",
-                named::EXAMPLES.join(", ")
+                "there is no script \"{name}\": name a rule, or one of {}, {}",
+                named::EXAMPLES.join(", "),
+                shard::sim::EXAMPLE
             ))
         })?,
     };
@@ -163,7 +180,7 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     read.map_err(|error| Failure::reading(path, &error))?;
     let mut scenario = Scenario::read(&text).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
-    scenario.without.extend(&run.without);
+    scenario.without.extend(run.without.iter().filter_map(Switch::of_agents));
     let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
     player.run_until(player.scenario().end);
     let (mut text, mut failed) = (String::new(), false);
@@ -181,8 +198,11 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     Ok(exit_code(failed || report.violation.is_some(), false))
 }
 
+fn seconds(time: Time) -> String {
+    format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000)
+}
+
 fn time_line(report: &Report) -> String {
-    let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
     let mut text = String::new();
     for (time, line) in &report.lines {
         let _ = writeln!(text, "{}  {}", seconds(*time), line.to_string().replace('\n', &format!("\n{:21}", "")));
@@ -200,18 +220,24 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
     let nth = |run: u64| (explore.first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
     let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(explore.seeds * cases), Instant::now());
     let options = options(&explore.without);
+    let check = |(seed, case)| {
+        if explore.shards {
+            return shards::explore(explore, seed);
+        }
+        let report = sim::run(&drawn(seed, case), &options);
+        (report.coverage.counters(), report.violation.map(|violation| violation.to_string()))
+    };
     // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.
     let work = || {
-        let mut coverage = Coverage::default();
+        let mut coverage = Vec::new();
         loop {
             let run = next.fetch_add(1, Ordering::Relaxed);
             if run >= end.load(Ordering::Relaxed) {
                 return (coverage, None);
             }
-            let (seed, case) = nth(run);
-            let report = sim::run(&drawn(seed, case), &options);
-            coverage.add(&report.coverage);
-            if let Some(violation) = report.violation {
+            let (counters, violation) = check(nth(run));
+            coverage = sum(coverage, counters);
+            if let Some(violation) = violation {
                 end.fetch_min(run, Ordering::Relaxed);
                 return (coverage, Some((run, violation)));
             }
@@ -229,17 +255,23 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         let (seed, case) = nth(*run);
         let mut replay = format!("quorumscope federation run --seed {seed}");
         replay.extend(case.map(|case| format!(" --kills {case}")));
-        replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
+        replay.extend(explore.shards.then_some(" --shards"));
+        replay.extend(explore.without.iter().map(|rule| format!(" --without {}", rule.name())));
         print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
         return Ok(exit_code(true, false));
     }
-    let mut coverage = Coverage::default();
-    results.iter().for_each(|(part, _)| coverage.add(part));
+    let coverage = results.into_iter().map(|(part, _)| part).fold(Vec::new(), sum);
     let mut text =
         format!("all invariants hold in {} runs ({:.1} s)\n", explore.seeds * cases, started.elapsed().as_secs_f64());
-    text.extend(coverage.counters().iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
+    text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
     print(&text)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Adds two lists of the same counters. Either may be empty.
+fn sum(mut total: Vec<(String, u64)>, part: Vec<(String, u64)>) -> Vec<(String, u64)> {
+    total.iter_mut().zip(&part).for_each(|((_, total), (_, count))| *total += count);
+    if total.is_empty() { part } else { total }
 }
 
 fn measure_detector() -> Result<(), Failure> {

@@ -1,7 +1,8 @@
 //! The REST interface of a node.
 //!
 //! `openapi.json` describes it, and docs/rest.md explains it. Read `route` first, then `kv`. `connections` and `body`
-//! bound what clients can make the node hold. A federation's node serves `federation` in place of these paths.
+//! bound what clients can make the node hold. A federation's node serves `federation` in place of these paths,
+//! and a sharded node `shards`.
 
 mod admin;
 mod auth;
@@ -14,6 +15,7 @@ mod health;
 mod kv;
 mod problem;
 mod route;
+pub(crate) mod shards;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -21,7 +21,7 @@ use serde::Deserialize;
 
 use crate::secret::SecretKey;
 use crate::token::{self, Operation};
-pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES};
+pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, shards_fit};
 use read::Source;
 pub(crate) use values::url as base_url;
 pub use values::{parse_duration, split_address};
@@ -76,6 +76,8 @@ pub struct Cluster {
     pub backup: Option<String>,
     /// What each founder offers to agents. With it the cluster is a federation, and stores no keys.
     pub agents: Option<Capacity>,
+    /// The number of Raft groups among which the keys are divided, if the cluster is sharded.
+    pub shards: Option<u16>,
     /// The nodes that this node dials, and the node itself.
     #[serde(rename = "member")]
     pub members: Vec<Member>,

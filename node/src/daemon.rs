@@ -93,6 +93,9 @@ impl Daemon {
     /// # Errors
     /// As for [`Self::start`].
     pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, DaemonError> {
+        if config.cluster.shards.is_some() {
+            return Err(DaemonError::input("this node belongs to a sharded cluster; start it as a `shards::Server`"));
+        }
         if config.cluster.agents.is_some() {
             return Err(DaemonError::input("this node belongs to a federation; start it as a `federation::Server`"));
         }

@@ -53,6 +53,8 @@ pub struct Plan {
     pub backup: Option<String>,
     /// What each node offers to agents, if the cluster is a federation.
     pub agents: Option<Capacity>,
+    /// The number of groups for sharded keys, if the cluster is sharded.
+    pub shards: Option<u16>,
 }
 
 /// Why keys cannot be made or read.
@@ -106,12 +108,15 @@ impl Default for Plan {
             latency: None,
             backup: None,
             agents: None,
+            shards: None,
         }
     }
 }
 
 impl Plan {
     fn check(&self) -> Result<(), KeysError> {
+        let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
+        crate::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
         let total = usize::from(self.nodes) + usize::from(self.observers);
         let name = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
@@ -152,6 +157,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
         protocol: plan.protocol,
         backup: plan.backup.clone(),
         agents: plan.agents,
+        shards: plan.shards,
         members: Vec::new(),
     };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
@@ -192,6 +198,9 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
+    if cluster.shards.is_some() {
+        return Err(KeysError::Input("a sharded cluster keeps its first nodes; generate a new one".into()));
+    }
     Plan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..Plan::default() }.check()?;
     let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
         let (host, port) = split_address(last.api.rsplit('/').next()?)?;

@@ -8,7 +8,8 @@
 //! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
 //!   does I/O.
 //! - [`groups`] runs many Raft groups with any state machine in one process.
-//! - [`federation`] is the other kind of server: it runs agents on three such groups.
+//! - [`federation`] is a server that runs agents on three such groups.
+//! - [`shards`] is a server that divides keys among many such groups.
 //! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
 //! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
 //!
@@ -42,6 +43,7 @@ pub mod peers;
 mod propose;
 mod protocols;
 mod secret;
+pub mod shards;
 mod signatures;
 mod store;
 pub mod telemetry;

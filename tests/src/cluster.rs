@@ -32,6 +32,8 @@ pub struct Plan {
     pub nodes: u16,
     /// Makes it a federation, with these further options of `keys generate`.
     pub federation: Option<String>,
+    /// Makes it a sharded cluster with this many groups.
+    pub shards: Option<u16>,
     /// Configuration overrides, without the prefix `QUORUMSCOPE_`. A node reads them when it starts.
     pub overrides: BTreeMap<&'static str, String>,
 }
@@ -41,7 +43,15 @@ impl Plan {
     pub fn new(binary: &Path, protocol: &str) -> Self {
         let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
         let (parent, overrides) = (std::env::temp_dir(), BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]));
-        Self { binary: binary.into(), parent, protocol: protocol.into(), nodes, federation: None, overrides }
+        Self {
+            binary: binary.into(),
+            parent,
+            protocol: protocol.into(),
+            nodes,
+            federation: None,
+            shards: None,
+            overrides,
+        }
     }
 
     /// Adds an override.
@@ -73,6 +83,7 @@ impl Cluster {
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
+        command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
         if let Some(backup) = backup {
             std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
@@ -224,10 +235,10 @@ impl Cluster {
     ///
     /// Under PBFT and the hybrid only the index counts. A replica that started a view change alone applies what the
     /// others commit, but it knows no primary and is not ready until they change their view too. In a
-    /// federation only readiness counts.
+    /// federation and in a sharded cluster only readiness counts.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
         let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
-        if self.plan.federation.is_some() {
+        if self.plan.federation.is_some() || self.plan.shards.is_some() {
             return is_ready();
         }
         (matches!(self.plan.protocol.as_str(), "pbft" | "hybrid") || is_ready())

@@ -36,6 +36,7 @@ const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir three
   quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
   quorumscope cluster --dir seven --nodes 5 --observers 2
+  quorumscope cluster --dir sharded --shards 16
   quorumscope cluster --dir agents --federation --nodes 5 --zones a,b,c --latency 5ms";
 
 /// Run a cluster of node processes on this machine, until Ctrl-C
@@ -136,6 +137,7 @@ impl Processes {
         let client = client.display();
         let [first, second] = match self.0.iter().any(|process| process.config.cluster.agents.is_some()) {
             true => ["agent run counter --replicas 3", "federation status"],
+            false if self.0.iter().any(|it| it.config.cluster.shards.is_some()) => ["kv set x 1", "shards show"],
             false => ["kv set x 1", "admin status"],
         };
         say(&format!("\nTry, in another terminal:\n  quorumscope {first} --config {client}"));

@@ -91,6 +91,9 @@ pub struct Shape {
     /// Begin with the state of this backup
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
+    /// Divide the keys among this many Raft groups, up to 64
+    #[arg(long, value_name = "N")]
+    shards: Option<u16>,
     /// Run agents in place of a key-value store
     #[arg(long)]
     federation: bool,
@@ -123,6 +126,7 @@ impl Shape {
             latency,
             backup,
             agents,
+            shards: self.shards,
             ..Plan::default()
         })
     }

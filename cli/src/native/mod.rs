@@ -7,6 +7,7 @@ mod keys;
 mod kv;
 pub mod members;
 mod node;
+mod shards;
 
 use std::process::ExitCode;
 
@@ -23,6 +24,7 @@ pub enum Command {
     Kv(kv::Arguments),
     Admin(admin::Arguments),
     Agent(agent::Arguments),
+    Shards(shards::Arguments),
 }
 
 /// Runs one of the commands.
@@ -35,6 +37,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         Command::Kv(arguments) => kv::run(arguments),
         Command::Admin(arguments) => admin::run(arguments),
         Command::Agent(arguments) => agent::run(arguments),
+        Command::Shards(arguments) => shards::run(arguments),
     }
 }
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::config::NodeConfig;
 use quorumscope_node::federation::Server;
-use quorumscope_node::{Daemon, DaemonError, Retired, StoreError, telemetry};
+use quorumscope_node::{Daemon, DaemonError, Retired, StoreError, shards, telemetry};
 
 use super::told_to_stop;
 use crate::failure::Failure;
@@ -59,13 +59,20 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 /// The first signal stops the node in order. A second one ends it at once, for a disk that hangs.
-/// A federation's node ends at the first, because its peers need no handover.
+/// A federation's node ends at the first, because its peers need no handover. A sharded node does too.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let data = config.node.data.clone();
     let mut stop = std::pin::pin!(told_to_stop());
     if config.cluster.agents.is_some() {
         let run = async {
             let mut server = Server::start(config).await.map_err(|error| failure(&data, &error))?;
+            Err(Failure::environment(format!("the node stopped: {}", server.failure().await)))
+        };
+        return tokio::select! { biased; () = stop => Ok(()), failed = run => failed };
+    }
+    if config.cluster.shards.is_some() {
+        let run = async {
+            let mut server = shards::Server::start(config).await.map_err(|error| failure(&data, &error))?;
             Err(Failure::environment(format!("the node stopped: {}", server.failure().await)))
         };
         return tokio::select! { biased; () = stop => Ok(()), failed = run => failed };

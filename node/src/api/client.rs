@@ -66,9 +66,11 @@ pub enum ClientError {
 /// A committed set or delete.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Written {
-    /// Its log index.
+    /// Its log index. In a sharded cluster: the key's revision.
+    #[serde(alias = "revision")]
     pub index: u64,
-    /// Its term or view.
+    /// Its term or view. In a sharded cluster: 0.
+    #[serde(default)]
     pub term: u64,
     /// The value that it replaced.
     pub previous: Option<String>,

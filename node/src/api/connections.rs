@@ -49,6 +49,7 @@ const IDLE: u8 = 2;
 pub(super) enum Service {
     Store(Arc<Api>),
     Federation(Arc<super::federation::Api>),
+    Shards(Arc<super::shards::Api>),
 }
 
 /// What the sweep knows of one connection.
@@ -191,6 +192,7 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service
         activity.enter(WORKING);
         let response = match api {
             Service::Store(api) => super::route::answer(api, activity, request).await,
+            Service::Shards(api) => Box::pin(api.answer(activity, request)).await,
             Service::Federation(api) => Box::pin(api.answer(activity, request)).await,
         };
         activity.enter(IDLE);

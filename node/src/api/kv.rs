@@ -35,7 +35,7 @@ const MAX_PROPOSAL_BYTES: usize = 2 * MAX_VALUE_BYTES;
 const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
 
 /// JSON numbers above this lose precision in JavaScript.
-const MAX_NUMBER: u64 = (1 << 53) - 1;
+pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 pub(super) const PREFIX: &str = "/kv/";
 
@@ -57,7 +57,7 @@ enum Answer<'a> {
 
 impl Api {
     pub(super) async fn put(&self, capability: &Capability, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let key = key_of(head)?;
+        let key = key_after(PREFIX, head)?;
         permit(capability, Action::Set, &key)?;
         let ttl_ms = parameter(head, "ttl_ms")?.map(|text| text.parse().map_err(|_| invalid_ttl())).transpose()?;
         let session = session_of(head)?;
@@ -67,13 +67,13 @@ impl Api {
     }
 
     pub(super) async fn delete(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
-        let key = key_of(head)?;
+        let key = key_after(PREFIX, head)?;
         permit(capability, Action::Delete, &key)?;
         self.execute(capability, Operation::Delete { key }, session_of(head)?).await
     }
 
     pub(super) async fn get(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
-        let key = key_of(head)?;
+        let key = key_after(PREFIX, head)?;
         permit(capability, Action::Get, &key)?;
         let how = match parameter(head, "consistency")? {
             None | Some("linearizable") => ReadHow::Index,
@@ -173,8 +173,8 @@ fn invalid_ttl() -> Problem {
     Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))
 }
 
-fn key_of(head: &Parts) -> Result<String, Problem> {
-    let encoded = head.uri.path().strip_prefix(PREFIX).unwrap_or_default();
+pub(super) fn key_after(prefix: &str, head: &Parts) -> Result<String, Problem> {
+    let encoded = head.uri.path().strip_prefix(prefix).unwrap_or_default();
     let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
     check(&key)?;
     Ok(key.into_owned())
@@ -200,7 +200,7 @@ pub(super) fn session_name(session: Session) -> String {
     format!("{:016x}{:016x}", session.client.0, session.opened.0)
 }
 
-struct Named(Session);
+pub(super) struct Named(pub(super) Session);
 
 impl FromStr for Named {
     type Err = ();

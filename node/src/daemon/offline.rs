@@ -42,6 +42,9 @@ impl Daemon {
         if config.cluster.agents.is_some() {
             return crate::federation::Server::init(config);
         }
+        if config.cluster.shards.is_some() {
+            return crate::shards::Server::init(config);
+        }
         let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
         if config.cluster.backup.is_some() && !joins {
             return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
@@ -84,6 +87,9 @@ impl Daemon {
     pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
         if config.cluster.agents.is_some() {
             return Err(DaemonError::input("a federation has no backups; keep a majority of its voters"));
+        }
+        if config.cluster.shards.is_some() {
+            return Err(DaemonError::input("a sharded cluster has no backups; keep a majority of its nodes"));
         }
         if config.cluster.protocol != ProtocolKind::Raft {
             return Err(DaemonError::input("only a raft node can be retired; restore a backup instead"));

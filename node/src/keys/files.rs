@@ -77,9 +77,10 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, backup, agents, members } = cluster;
+    let Cluster { id, name, protocol, backup, agents, shards, members } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
     text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
+    text.extend(shards.map(|shards| format!("shards = {shards}\n")));
     if let Some(Capacity { cpu_milli, memory_mib }) = agents {
         text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
     }

@@ -87,6 +87,9 @@ impl Hello {
         if let Ok(genesis) = crate::federation::genesis(&config.cluster) {
             digest.update(&genesis.id().0);
         }
+        if let Some(shards) = config.cluster.shards {
+            digest.update(b"shards").number(shards.into());
+        }
         let own = config.cluster.member(config.node.id);
         Ok(Self {
             node: config.node.id,

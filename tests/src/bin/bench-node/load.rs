@@ -5,6 +5,7 @@
 //! its own connection. The gRPC clients share one connection, as the callers of etcd's own client do.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -13,6 +14,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use quorumscope_tests::PATIENCE;
 use quorumscope_tests::http::{message, parse};
+use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
@@ -52,6 +54,9 @@ pub enum Wire {
 pub struct Target {
     pub port: u16,
     pub wire: Wire,
+    /// In a sharded cluster: the last slot of each range, with the port of its leader. The clients then take the leaders
+    /// in turn, and each uses only its leader's keys.
+    pub ranges: Vec<(u16, u16)>,
 }
 
 /// When a run ends.
@@ -86,6 +91,8 @@ struct Client {
     key_in_base64: bool,
     /// A successful answer has at least this size. A read must bring its value.
     answer_bytes: usize,
+    /// The numbers of its keys. Empty means all.
+    own_keys: Rc<[u64]>,
 }
 
 enum Link {
@@ -101,8 +108,18 @@ impl Load {
         let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
         let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("it holds the key");
         let answer_bytes = if operation == Operation::Read { VALUE_BYTES } else { 1 };
-        let client = |link| Client { link, request: request.clone(), key_at, key_in_base64, answer_bytes };
-        let clients = runtime.block_on(links(target, operation, count)).into_iter().map(client).collect();
+        let leaders = leaders(target, keys);
+        let client = |(link, (_, own_keys)): (Link, (u16, Rc<[u64]>))| Client {
+            link,
+            request: request.clone(),
+            key_at,
+            key_in_base64,
+            answer_bytes,
+            own_keys,
+        };
+        let ports: Vec<_> = leaders.iter().map(|(port, _)| *port).collect();
+        let links = runtime.block_on(links(target, &ports, operation, count));
+        let clients = links.into_iter().zip(leaders.into_iter().cycle()).map(client).collect();
         Self { clients, keys, issued: 0, runtime }
     }
 
@@ -146,6 +163,9 @@ impl Load {
 
 impl Client {
     fn set_key(&mut self, mut number: u64) {
+        if let Some(place) = (number as usize).checked_rem(self.own_keys.len()) {
+            number = self.own_keys[place];
+        }
         let mut key = [0; KEY.len()];
         key.copy_from_slice(KEY.as_bytes());
         for digit in key[3..].iter_mut().rev() {
@@ -206,9 +226,23 @@ impl Client {
     }
 }
 
-async fn links(target: &Target, operation: Operation, count: usize) -> Vec<Link> {
-    let connect = async || {
-        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, target.port)).await.expect("the server listens");
+/// The port of each leader, with the numbers of its keys.
+fn leaders(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
+    if target.ranges.is_empty() {
+        return vec![(target.port, Rc::default())];
+    }
+    let mut leaders = BTreeMap::<u16, Vec<u64>>::new();
+    for number in 0..keys {
+        let hash = Sha256::digest(format!("key{number:06}"));
+        let range = target.ranges.partition_point(|(last, _)| *last < u16::from_be_bytes([hash[0], hash[1]]));
+        leaders.entry(target.ranges[range].1).or_default().push(number);
+    }
+    leaders.into_iter().map(|(port, numbers)| (port, numbers.into())).collect()
+}
+
+async fn links(target: &Target, ports: &[u16], operation: Operation, count: usize) -> Vec<Link> {
+    let connect = async |port: u16| {
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.expect("the server listens");
         stream.set_nodelay(true).expect("a TCP socket has this option");
         stream
     };
@@ -216,7 +250,7 @@ async fn links(target: &Target, operation: Operation, count: usize) -> Vec<Link>
     if let Wire::Grpc = target.wire {
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
-        let (sender, connection) = builder.handshake(connect().await).await.expect("etcd speaks HTTP/2");
+        let (sender, connection) = builder.handshake(connect(target.port).await).await.expect("etcd speaks HTTP/2");
         tokio::spawn(connection);
         let method = if operation == Operation::Write { "Put" } else { "Range" };
         let uri = format!("http://127.0.0.1:{}/etcdserverpb.KV/{method}", target.port);
@@ -224,7 +258,8 @@ async fn links(target: &Target, operation: Operation, count: usize) -> Vec<Link>
         links.resize_with(count, || Link::Grpc { sender: sender.clone(), uri: uri.clone() });
     }
     while links.len() < count {
-        links.push(Link::Http { stream: connect().await, received: Vec::with_capacity(2048), body: Vec::new() });
+        let stream = connect(ports[links.len() % ports.len()]).await;
+        links.push(Link::Http { stream, received: Vec::with_capacity(2048), body: Vec::new() });
     }
     links
 }

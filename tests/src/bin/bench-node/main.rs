@@ -42,7 +42,7 @@ struct Options {
     /// The `quorumscope` program
     #[arg(long, default_value = "target/release/quorumscope")]
     binary: PathBuf,
-    /// The systems to run
+    /// The systems to run; shards-1 and shards-16 are sharded clusters with one group and with 16
     #[arg(long, value_delimiter = ',', default_value = "raft,etcd-3.4,etcd-3.5,etcd-3.4-grpc,etcd-3.5-grpc,pbft")]
     systems: Vec<System>,
     /// What to measure
@@ -136,8 +136,9 @@ fn bare_syncs(folder: &Path, length: Duration) -> f64 {
 fn turn(system: System, options: &Options, samples: &mut Samples) {
     let running = Running::start(system, options, false);
     for (measure, operation) in [(Measure::Writes, Operation::Write), (Measure::Reads, Operation::Read)] {
-        // PBFT orders a read like a write.
-        if !options.measure.contains(&measure) || (system, operation) == (System::Pbft, Operation::Read) {
+        // PBFT orders a read like a write. The clients of a sharded cluster may leave keys unwritten.
+        let only_writes = system == System::Pbft || system.shards().is_some();
+        if !options.measure.contains(&measure) || only_writes && operation == Operation::Read {
             continue;
         }
         if operation == Operation::Read {

@@ -103,7 +103,7 @@ pub fn heading(options: &Options) {
     let Options { rounds, seconds, keys, .. } = options;
     println!("{}. Servers and client share {} cores.", versions.join("; "), cores());
     println!("{keys} keys, values of {VALUE_BYTES} bytes, medians of {rounds} rounds of {seconds} s.");
-    println!("Syncs are those of one node's log. The µs are processor time for each operation.");
+    println!("Syncs are those of one node's logs. The µs are processor time for each operation.");
     eprintln!("columns: {COLUMNS}");
 }
 
@@ -126,6 +126,11 @@ pub fn speed(samples: &Samples, bare: Vec<f64>) {
     for ((_, _, system), sample) in medians.iter().filter(|(key, _)| (key.0, key.1) == (Operation::Write, 1)) {
         println!("With one client, {system} reaches {:.2} of that.", sample.rate / bare);
     }
+    for ((operation, clients, _), many) in medians.iter().filter(|(key, _)| key.2 == System::Shards16) {
+        if let Some(one) = medians.get(&(*operation, *clients, System::Shards1)) {
+            println!("With {clients} clients, 16 groups reach {:.2} of the writes of one group.", many.rate / one.rate);
+        }
+    }
     signatures(&medians);
 }
 
@@ -143,7 +148,9 @@ fn ratios(medians: &Medians) {
         let (json, grpc) = ([System::Etcd34, System::Etcd35], [System::Etcd34Grpc, System::Etcd35Grpc]);
         rows.push(format!("| {operation:?} | {clients} | {} | {} |", against(json), against(grpc)));
     }
-    if !rows.is_empty() && medians.keys().any(|key| !matches!(key.2, System::Raft | System::Pbft)) {
+    if !rows.is_empty()
+        && medians.keys().any(|key| !matches!(key.2, System::Raft | System::Pbft) && key.2.shards().is_none())
+    {
         let columns = "operation | clients | rate, JSON | p99, JSON | rate, gRPC | p99, gRPC";
         table("Raft divided by the better etcd", columns);
         println!("{}", rows.join("\n"));

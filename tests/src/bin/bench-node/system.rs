@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::ValueEnum;
-use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::cluster::{Cluster, Plan, number};
 use quorumscope_tests::http::{Connection, metric};
 use quorumscope_tests::process::{Process, Site};
 use quorumscope_tests::{PATIENCE, eventually};
 use rustix::process::{Resource, getrlimit, setrlimit};
+use serde_json::Value;
 
 use crate::Options;
 use crate::load::{Target, Wire};
@@ -39,6 +40,10 @@ pub enum System {
     #[value(name = "etcd-3.5-grpc")]
     Etcd35Grpc,
     Pbft,
+    #[value(name = "shards-1")]
+    Shards1,
+    #[value(name = "shards-16")]
+    Shards16,
 }
 
 impl fmt::Display for System {
@@ -53,8 +58,13 @@ impl System {
         match self {
             Self::Etcd34 | Self::Etcd34Grpc => Self::Etcd34Grpc,
             Self::Etcd35 | Self::Etcd35Grpc => Self::Etcd35Grpc,
-            Self::Raft | Self::Pbft => self,
+            Self::Raft | Self::Pbft | Self::Shards1 | Self::Shards16 => self,
         }
+    }
+
+    /// The number of groups, if it is a sharded cluster.
+    pub fn shards(self) -> Option<u16> {
+        [(Self::Shards1, 1), (Self::Shards16, 16)].into_iter().find(|(system, _)| *system == self).map(|(_, n)| n)
     }
 
     /// For etcd: its version, and the script that puts it into the current folder.
@@ -62,7 +72,7 @@ impl System {
         match self {
             Self::Etcd34 | Self::Etcd34Grpc => Some(("3.4", FROM_DEBIAN)),
             Self::Etcd35 | Self::Etcd35Grpc => Some(("3.5", FROM_PYPI)),
-            Self::Raft | Self::Pbft => None,
+            Self::Raft | Self::Pbft | Self::Shards1 | Self::Shards16 => None,
         }
     }
 
@@ -126,7 +136,8 @@ impl Running {
     pub fn start(system: System, options: &Options, compacts: bool) -> Self {
         let folder = std::path::absolute(&options.folder).expect("the folder has a path");
         if system.etcd().is_none() {
-            let mut plan = Plan { parent: folder, ..Plan::new(&options.binary, &system.to_string()) };
+            let protocol = if system == System::Pbft { "pbft" } else { "raft" };
+            let mut plan = Plan { parent: folder, shards: system.shards(), ..Plan::new(&options.binary, protocol) };
             plan.overrides.clear();
             let mut cluster = Cluster::launch(plan);
             let nodes = cluster.nodes().into_iter().map(|node| (cluster.site.port + node, cluster.process(node).id()));
@@ -141,17 +152,23 @@ impl Running {
     /// The current leader, through the API of `system`.
     pub fn target(&self, system: System) -> Target {
         if let Servers::Ours(cluster) = &self.servers {
-            return Target { port: cluster.site.port + cluster.leader(), wire: Wire::Rest(cluster.token.clone()) };
+            let ranges = system.shards().map_or_else(Vec::new, |shards| ranges(cluster, shards));
+            let port = ranges.first().map_or_else(|| cluster.site.port + cluster.leader(), |(_, port)| *port);
+            return Target { port, wire: Wire::Rest(cluster.token.clone()), ranges };
         }
         let leads = |port: &u16| metric(&metrics(*port), "etcd_server_is_leader") == Some(1.0);
         let port = eventually("etcd has a leader", || self.nodes.iter().map(|(port, _)| *port).find(leads));
-        Target { port, wire: if system == system.fastest() { Wire::Grpc } else { Wire::Gateway } }
+        Target { port, wire: if system == system.fastest() { Wire::Grpc } else { Wire::Gateway }, ranges: Vec::new() }
     }
 
     pub fn counters(&self) -> Counters {
         let texts: Vec<_> = self.nodes.iter().map(|(port, _)| metrics(*port)).collect();
         let total = |name| texts.iter().map(|text| metric(text, name)).sum::<Option<f64>>();
-        let syncs = match self.servers {
+        let syncs = match &self.servers {
+            Servers::Ours(cluster) if cluster.plan.shards.is_some() => {
+                let groups = |(port, _): &(u16, u32)| map(*port)["groups"].as_array().cloned().unwrap_or_default();
+                self.nodes.iter().flat_map(groups).map(|group| group["syncs"].as_f64()).sum()
+            }
             Servers::Ours(_) => total("consensus_disk_syncs_total"),
             Servers::Etcd { .. } => total("etcd_disk_wal_fsync_duration_seconds_count"),
         };
@@ -172,6 +189,22 @@ impl Running {
         });
         kib.fold(0.0, f64::max) / 1024.0
     }
+}
+
+fn map(port: u16) -> Value {
+    Connection::new(port, "", PATIENCE).ask("GET /shards", "").map(|reply| reply.json()).unwrap_or_default()
+}
+
+/// Waits until each group has its preferred leader. Returns the last slot of each range, with its leader's port.
+fn ranges(cluster: &Cluster, shards: u16) -> Vec<(u16, u16)> {
+    eventually("the leaders are spread", || {
+        let map = map(cluster.site.port + 1);
+        let range = |group: u16| {
+            let leader = number(&map["groups"][usize::from(group)]["leader"]).filter(|node| *node == group % 3 + 1)?;
+            Some((map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.site.port + leader))
+        };
+        (1..=shards).map(range).collect()
+    })
 }
 
 fn etcd(program: &Path, site: &Site, node: u16, compacts: bool) -> Process {

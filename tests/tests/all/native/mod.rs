@@ -6,6 +6,7 @@ mod chaos;
 mod federation;
 mod logs;
 mod operations;
+mod shards;
 mod shipped;
 
 use std::path::{Path, PathBuf};

@@ -1,0 +1,71 @@
+//! `quorumscope shards`: shows the map of a sharded cluster, and splits and moves its ranges.
+
+use std::process::ExitCode;
+
+use hyper::Method;
+use quorumscope_federation::shard::{SLOTS, Slot};
+use serde_json::{Value, json};
+
+use super::kv::Target;
+use crate::failure::Failure;
+use crate::number::whole;
+use crate::report::print;
+
+/// Show, split and move the ranges of a sharded cluster
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Print the ranges, and the groups with their leaders
+    Show,
+    /// Print the slot of a key
+    Slot {
+        /// The key
+        key: String,
+    },
+    /// Begin a new range at a slot. Both parts stay in their group
+    Split {
+        /// The first slot of the new range
+        #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
+        slot: u32,
+    },
+    /// Move a range to another group, and wait for the end
+    Move {
+        /// Any slot of the range
+        #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
+        slot: u32,
+        /// The group, such as g2
+        to: String,
+    },
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let (method, path, body) = match &arguments.command {
+        Command::Slot { key } => return print(&format!("{}\n", Slot::of(key).0)).map(|()| ExitCode::SUCCESS),
+        Command::Show => (Method::GET, "/shards", String::new()),
+        Command::Split { slot } => (Method::POST, "/shards/split", json!({ "slot": slot }).to_string()),
+        Command::Move { slot, to } => (Method::POST, "/shards/move", json!({ "slot": slot, "to": to }).to_string()),
+    };
+    let map = arguments.target.with_client(async |mut client| Ok(client.request(method, path, body).await?))?;
+    let rows = |name: &str| map[name].as_array().cloned().unwrap_or_default();
+    let cell = |value: &Value| value.as_u64().map_or_else(|| value.as_str().unwrap_or("-").into(), |it| it.to_string());
+    let mut text = String::from("first   last  group\n");
+    for range in rows("ranges") {
+        let [first, last, group] = ["first", "last", "group"].map(|name| cell(&range[name]));
+        let moving = range["moving_to"].as_str().map(|to| format!(", moving to {to}")).unwrap_or_default();
+        text += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
+    }
+    text += "\ngroup      leader      keys       bytes\n";
+    for group in rows("groups") {
+        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| cell(&group[name]));
+        text += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
+    }
+    print(&text).map(|()| ExitCode::SUCCESS)
+}

@@ -1,0 +1,125 @@
+//! A sharded cluster: ranges split and move while clients write and nodes die.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::thread;
+use std::time::Duration;
+
+use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::http::{Connection, Reply};
+use quorumscope_tests::{PATIENCE, eventually};
+use serde_json::Value;
+
+use super::{raft, session};
+
+/// Stops the writers, also when the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+fn map(cluster: &Cluster, node: u16) -> Option<Value> {
+    cluster.connect(node, PATIENCE).ask("GET /shards", "").ok().map(|reply| reply.json())
+}
+
+/// Repeats a request at each node in turn, until one gives a final answer.
+fn insist(nodes: &mut [Connection], request: &str, headers: &str, body: &str) -> Reply {
+    eventually(&format!("`{request}` is answered"), || {
+        nodes.rotate_left(1);
+        nodes[0].ask_with(request, headers, body).ok().filter(|reply| !reply.is_refusal() && reply.status != 504)
+    })
+}
+
+/// Sets new keys to their own names until it is stopped. A write that ran twice would find a previous value.
+fn write(mut nodes: Vec<Connection>, writer: usize, stop: &AtomicBool, count: &AtomicUsize) -> Vec<String> {
+    let session = insist(&mut nodes, "POST /sessions", "", "").text("session").expect("a session opens");
+    let set = |number| {
+        let (key, headers) =
+            (format!("w{writer}-{number}"), format!("Session: {session}\r\nRequest-Number: {number}\r\n"));
+        let reply = insist(&mut nodes, &format!("PUT /kv/{key}"), &headers, &key);
+        assert!(reply.status == 200 && reply.text("previous").is_none(), "{key}: {reply:?}");
+        count.fetch_add(1, Relaxed);
+        thread::sleep(Duration::from_millis(10));
+        key
+    };
+    (2..).take_while(|_| !stop.load(Relaxed)).map(set).collect()
+}
+
+/// Orders a move until it has ended at its target. A busy machine may make the target refuse it.
+fn shift(cluster: &Cluster, slot: u32, to: &str) {
+    eventually("the range moves", || cluster.try_run(&format!("shards move {slot} {to}")).ok());
+}
+
+#[test]
+fn ranges_split_and_move_under_load_and_kills_and_no_write_is_lost_or_done_twice() {
+    let plan = Plan { shards: Some(3), ..raft() };
+    let mut cluster =
+        Cluster::launch(plan.with("NODE_SEGMENT_BYTES", 65_536).with("CONSENSUS_SNAPSHOT_THRESHOLD", 150));
+    let connections = |cluster: &Cluster| (1..=3).map(|node| cluster.connect(node, PATIENCE)).collect::<Vec<_>>();
+    // The slot of "abc" is 47736, in g3.
+    let headers = session(&cluster);
+    let first = cluster.insist("PUT /kv/abc", &headers, "abc");
+    assert_eq!(first.text("group").as_deref(), Some("g3"), "{first:?}");
+    assert_eq!(cluster.insist("PUT /global/abc", "", "global").status, 200);
+    assert_eq!(insist(&mut connections(&cluster)[..1], "PUT /local/abc", "", "local").status, 200);
+
+    let (stop, count) = (&AtomicBool::new(false), &AtomicUsize::new(0));
+    let more_writes = || {
+        let goal = count.load(Relaxed) + 40;
+        eventually("clients write", || (count.load(Relaxed) >= goal).then_some(()));
+    };
+    let keys: Vec<String> = thread::scope(|scope| {
+        let stopper = Stop(stop);
+        let start = |writer| {
+            let nodes = connections(&cluster);
+            scope.spawn(move || write(nodes, writer, stop, count))
+        };
+        let writers: Vec<_> = (0..4).map(start).collect();
+        more_writes();
+        cluster.run("shards split 56000 --timeout 60s");
+        shift(&cluster, 47_736, "g1");
+        more_writes();
+        // n1 prefers to lead the global group, so it drives the move. It dies while the order is on its way or running.
+        let mut operator = cluster.connect(2, PATIENCE);
+        operator.send("POST /shards/move", "", r#"{"slot":0,"to":"g2"}"#).expect("n2 listens");
+        cluster.kill(&[1]);
+        shift(&cluster, 0, "g2");
+        more_writes();
+        cluster.start(1);
+        more_writes();
+        drop(stopper);
+        writers.into_iter().flat_map(|writer| writer.join().expect("each write ran once")).collect()
+    });
+
+    cluster.kill(&[1, 2, 3]);
+    cluster.start_all();
+    let again = cluster.insist("PUT /kv/abc", &headers, "abc").json();
+    assert_eq!([&again["revision"], &again["previous"]], [&first.json()["revision"], &Value::Null]);
+    assert_eq!(again["group"], "g1", "the session has travelled");
+    let mut nodes = connections(&cluster);
+    for key in &keys {
+        assert_eq!(insist(&mut nodes, &format!("GET /kv/{key}"), "", "").text("value").as_ref(), Some(key));
+    }
+    assert_eq!(cluster.insist("GET /global/abc", "", "").text("value").as_deref(), Some("global"));
+    let local = |node: usize| insist(&mut connections(&cluster)[node..=node], "GET /local/abc", "", "").text("value");
+    assert_eq!([local(0), local(1)], [Some("local".into()), None]);
+    eventually("n1 holds each key once, and each node leads a shard", || {
+        let shards = map(&cluster, 1)?["groups"].as_array()?[1..=3].to_vec();
+        let held: u64 = shards.iter().filter_map(|group| group["keys"].as_u64()).sum();
+        let leaders: BTreeSet<_> = shards.iter().filter_map(|group| group["leader"].as_str()).collect();
+        (held == keys.len() as u64 + 1 && leaders.len() == 3).then_some(())
+    });
+
+    cluster.run("kv delete abc --timeout 60s");
+    assert!(cluster.try_run("kv get abc --timeout 60s").is_err_and(|error| error.contains("no value")));
+    assert!(cluster.try_run("shards move 0 g4 --timeout 60s").is_err_and(|error| error.contains("g1 to g3")));
+    let invented = format!("Session: {}\r\nRequest-Number: 2\r\n", "f".repeat(32));
+    assert_eq!(cluster.insist("PUT /kv/abc", &invented, "").text("code").as_deref(), Some("no-session"));
+    let token = cluster.run("keys token --dir cluster --subject reader --allow get --prefix w");
+    let mut reader = [Connection::new(cluster.site.port + 1, token.trim(), PATIENCE)];
+    let requests = ["GET /kv/w0-2", "GET /kv/abc", "PUT /local/w", "POST /shards/split"];
+    assert_eq!(requests.map(|request| insist(&mut reader, request, "", "").status), [200, 403, 403, 403]);
+}
