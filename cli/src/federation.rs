@@ -1,19 +1,23 @@
 //! `quorumscope federation`: simulates agents that survive their machines.
 
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::Read as _;
 use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::scenario::{self, Player, Scenario};
 use quorumscope_federation::sim::measure::detector::{self, Method};
 use quorumscope_federation::sim::measure::{scheduler, topology};
-use quorumscope_federation::sim::{self, Coverage, Options, Script, draw, named};
+use quorumscope_federation::sim::{self, Coverage, Options, Report, Script, draw, named};
 use quorumscope_federation::topology::Topology;
 
 use crate::failure::Failure;
@@ -40,6 +44,9 @@ enum Command {
         /// What to measure
         #[arg(value_enum)]
         what: Measurement,
+        /// Draw the scheduler's times into this SVG file
+        #[arg(long, value_name = "FILE")]
+        picture: Option<PathBuf>,
     },
     #[command(flatten)]
     Members(crate::native::members::Command),
@@ -47,7 +54,7 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// host-lost, zone-lost, live-move, target-lost, or a rule's name for its witness [default: heavy faults]
+    /// A scenario FILE.toml, an example such as host-lost, or a rule for its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
@@ -102,9 +109,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Rules => {
             Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
         }
-        Command::Measure { what: Measurement::Detector } => measure_detector(),
-        Command::Measure { what: Measurement::Scheduler } => measure_scheduler(),
-        Command::Measure { what: Measurement::Topology } => measure_topology(),
+        Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
+        Command::Measure { picture: Some(_), .. } => {
+            Err(Failure::input("only `measure scheduler` draws a picture: leave out --picture"))
+        }
+        Command::Measure { what: Measurement::Detector, .. } => measure_detector(),
+        Command::Measure { what: Measurement::Topology, .. } => measure_topology(),
     }?;
     Ok(ExitCode::SUCCESS)
 }
@@ -122,6 +132,9 @@ fn drawn(seed: u64, case: Option<usize>) -> Script {
 }
 
 fn tell(run: &Run) -> Result<ExitCode, Failure> {
+    if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
+        return tell_file(Path::new(file), run);
+    }
     let mut script = match &run.script {
         None => drawn(run.seed.unwrap_or(1), run.kills),
         Some(name) => named::script(name).ok_or_else(|| {
@@ -137,6 +150,38 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     }
     let report =
         sim::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
+    print(&time_line(&report))?;
+    Ok(exit_code(report.violation.is_some(), false))
+}
+
+fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
+    if run.shrink {
+        return Err(Failure::input("--shrink does not take a file, because its expectations need all steps"));
+    }
+    let mut text = String::new();
+    let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
+    read.map_err(|error| Failure::reading(path, &error))?;
+    let mut scenario = Scenario::read(&text).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
+    scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
+    scenario.without.extend(&run.without);
+    let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
+    player.run_until(player.scenario().end);
+    let (mut text, mut failed) = (String::new(), false);
+    for (expectation, outcome) in player.expectations() {
+        failed |= outcome.is_none();
+        let _ = writeln!(text, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
+    }
+    for (number, question) in player.scenario().questions.iter().enumerate() {
+        let answer = player.answer(number).and_then(|(choice, _)| question.choices.get(choice));
+        let _ =
+            writeln!(text, "{:<9}  {} {}", "question", question.ask, answer.map_or("No choice came true", |it| &it.0));
+    }
+    let report = player.report();
+    print(&(time_line(&report) + &text))?;
+    Ok(exit_code(failed || report.violation.is_some(), false))
+}
+
+fn time_line(report: &Report) -> String {
     let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
     let mut text = String::new();
     for (time, line) in &report.lines {
@@ -147,8 +192,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
         Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
         None => writeln!(text, "{}  all invariants hold: {answers} answers, {records} records", seconds(report.ended)),
     };
-    print(&text)?;
-    Ok(exit_code(report.violation.is_some(), false))
+    text
 }
 
 fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
@@ -200,35 +244,48 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
 
 fn measure_detector() -> Result<(), Failure> {
     const HOURS: u64 = 48;
-    print(&format!("{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour\n", "method"))?;
+    print(&format!(
+        "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour\n",
+        "method"
+    ))?;
     for (method, name) in Method::ALL {
         for pause_ms in [0, 250, 500, 750, 1_000, 1_500, 2_000] {
             let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
             let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-            let hourly = wrong as f64 / HOURS as f64;
-            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}\n"))?;
+            let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
+            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
         }
     }
     Ok(())
 }
 
-fn measure_scheduler() -> Result<(), Failure> {
-    print("nodes  agents  placed  scheduler alone  in the state machine  (the fastest of 9 runs)\n")?;
+fn measure_scheduler(picture: Option<&Path>) -> Result<(), Failure> {
+    const RUNS: usize = 21;
+    print(&format!(
+        "nodes  agents  placed  scheduler alone  in the state machine  slowest  (medians of {RUNS} runs)\n"
+    ))?;
+    let mut rows = Vec::new();
     for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
-        let (load, mut placed) = (scheduler::Load::new(nodes, 10 * nodes), usize::MAX);
-        let mut fastest_ms = |place: fn(&mut scheduler::Load) -> usize| {
-            let timed = |_| {
+        let (agents, mut placed) = (10 * nodes, usize::MAX);
+        let load = scheduler::Load::new(nodes, agents);
+        let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
+            let mut times = [(); RUNS].map(|()| {
                 let mut load = load.clone();
                 let started = Instant::now();
                 placed = placed.min(place(&mut load));
-                started.elapsed()
-            };
-            (0..9).map(timed).min().unwrap_or(Duration::ZERO).as_secs_f64() * 1e3
+                started.elapsed().as_secs_f64() * 1e3
+            });
+            times.sort_by(f64::total_cmp);
+            times
         };
-        let (alone, applied) = (fastest_ms(|load| load.schedule()), fastest_ms(scheduler::Load::spawn));
-        print(&format!("{nodes:>5}{:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms\n", 10 * nodes))?;
+        let (alone, all) = (sorted_ms(|load| load.schedule())[RUNS / 2], sorted_ms(scheduler::Load::spawn));
+        let (applied, slowest) = (all[RUNS / 2], all[RUNS - 1]);
+        print(&format!("{nodes:>5}{agents:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms{slowest:>6.0} ms\n"))?;
+        rows.push((agents, [applied, alone]));
     }
-    Ok(())
+    picture.map_or(Ok(()), |path| {
+        std::fs::write(path, scheduler::picture(&rows)).map_err(|error| Failure::writing(path, &error))
+    })
 }
 
 fn measure_topology() -> Result<(), Failure> {

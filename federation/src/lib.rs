@@ -3,6 +3,8 @@
 //! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
 //! runs which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
 //!
+//! [`shard`] partitions keys and values over many groups. It shares only helpers with the rest.
+//!
 //! Each layer imports only the layers before it.
 //!
 //! 1. [`types`] and [`rules`].
@@ -10,6 +12,7 @@
 //! 3. The state machines: [`cluster`] and [`data`].
 //! 4. [`node`]: a host, a failure detector, and the leader's work.
 //! 5. [`sim`]: the simulation, its checker, and measurements.
+//! 6. [`scenario`]: simulated runs as files.
 
 // Tests may; other code says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
@@ -21,7 +24,9 @@ pub mod detector;
 pub mod join;
 pub mod node;
 pub mod rules;
+pub mod scenario;
 pub mod scheduler;
+pub mod shard;
 pub mod sim;
 pub mod topology;
 pub mod types;

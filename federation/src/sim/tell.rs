@@ -43,6 +43,13 @@ impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
+            Self::Restart(node) => write!(f, "{node} starts again"),
+            Self::Cut(zones) => {
+                let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
+                write!(f, "the network cuts {} off from the other zones", names.join(" and "))
+            }
+            Self::Heal => f.write_str("the network heals"),
+            Self::Start { .. } => f.write_str("the operator starts an agent"),
             Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),
             Self::Disturb(fault) => fault.fmt(f),
             Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
@@ -60,6 +67,8 @@ impl Display for Action {
             Self::Join { stolen: true } => f.write_str("a new node asks to join, with a token whose secret it lacks"),
             Self::End(agent) => write!(f, "the operator ends {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
+            Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
+            Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }
     }
 }
@@ -148,6 +157,8 @@ impl Display for Decision {
             Self::Done(chore) => write!(f, "the data group knows that {chore}"),
             Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
             Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
+            Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
+            Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
             Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
         }
     }

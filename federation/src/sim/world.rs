@@ -15,7 +15,8 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
+use super::network::Network;
+use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
@@ -23,7 +24,7 @@ use crate::data::DataGroup;
 use crate::detector::Probe;
 use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
-use crate::types::{decode, encode};
+use crate::types::{Resources, Version, Zone, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
@@ -31,6 +32,8 @@ pub(super) const OUTSIDE: NodeId = NodeId(0);
 const PATIENCE: Span = Span::from_secs(90);
 /// How often the world looks whether the run is over.
 const REVIEW: Span = Span::from_millis(250);
+/// Steps come before the other events of their time. So a step that is added during a run acts like one of the script.
+const AFTER_STEPS: u64 = 1 << 32;
 
 #[derive(Debug)]
 pub(super) enum Due {
@@ -44,9 +47,9 @@ pub(super) enum Due {
 }
 
 #[derive(Debug)]
-pub(super) struct World<'a> {
-    pub script: &'a Script,
-    pub options: &'a Options,
+pub(super) struct World {
+    pub script: Script,
+    pub options: Options,
     pub genesis: Genesis,
     pub now: Time,
     pub rng: Rng,
@@ -57,6 +60,10 @@ pub(super) struct World<'a> {
     pub steps: Vec<Option<(When, Action)>>,
     /// Each disturbance with its end.
     pub disturbances: Vec<(Disturbance, Time)>,
+    /// The nodes that have not been upgraded.
+    pub old: Nodes,
+    /// The zones that are cut off.
+    pub cuts: Vec<Zones>,
     /// The end of the last fault.
     pub calm: Time,
     pub coverage: Coverage,
@@ -70,11 +77,13 @@ pub(super) struct World<'a> {
     free_slots: Vec<usize>,
     queued: u64,
     outbox: Outbox,
-    settled: bool,
+    pub settled: bool,
+    /// Whether the run goes on after the cluster has settled.
+    pub endless: bool,
 }
 
-impl<'a> World<'a> {
-    pub fn new(script: &'a Script, options: &'a Options) -> Self {
+impl World {
+    pub fn new(script: &Script, options: &Options) -> Self {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
@@ -83,8 +92,8 @@ impl<'a> World<'a> {
         // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
         let chunk = if script.seed.is_multiple_of(2) { 64 } else { 200 };
         let mut world = Self {
-            script,
-            options,
+            script: script.clone(),
+            options: options.clone(),
             genesis,
             now: Time(0),
             rng: Rng::new(script.seed, 1),
@@ -98,8 +107,10 @@ impl<'a> World<'a> {
                 ),
             ],
             observer,
-            steps: script.steps.iter().copied().map(Some).collect(),
+            steps: Vec::new(),
             disturbances: Vec::new(),
+            old: script.old,
+            cuts: Vec::new(),
             calm: Time(0),
             coverage: Coverage::default(),
             lines: Vec::new(),
@@ -107,22 +118,21 @@ impl<'a> World<'a> {
             queue: BinaryHeap::new(),
             slots: Vec::new(),
             free_slots: Vec::new(),
-            queued: 0,
+            queued: AFTER_STEPS,
             outbox: Outbox::default(),
             settled: false,
+            endless: false,
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
-        for (place, (When::At(time) | When::Step(_, _, time), _)) in script.steps.iter().enumerate() {
-            world.at(*time, Due::Step(place));
-        }
-        world.add_clients();
+        script.steps.iter().for_each(|step| world.add_step(*step));
+        script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
         world.at(Time(1_500_000), Due::Review);
         world
     }
 
     /// Runs until this time, the first violation, or the end of the run.
     pub fn run_until(&mut self, end: Time) {
-        while !self.settled
+        while (self.endless || !self.settled)
             && self.observer.borrow().checker.broken.is_none()
             && let Some(&Reverse((time, _, slot))) = self.queue.peek()
             && time <= end
@@ -150,18 +160,39 @@ impl<'a> World<'a> {
         Report { violation, ended: self.now, digest: checker.digest(), coverage: self.coverage, lines: self.lines }
     }
 
+    pub fn add_step(&mut self, step: (When, Action)) {
+        let (place, (When::At(time) | When::Step(_, _, time), _)) = (self.steps.len(), step);
+        self.steps.push(Some(step));
+        self.enqueue(time.max(self.now), place as u64, Due::Step(place));
+    }
+
     pub fn at(&mut self, time: Time, due: Due) {
+        self.queued += 1;
+        self.enqueue(time, self.queued, due);
+    }
+
+    fn enqueue(&mut self, time: Time, order: u64, due: Due) {
         let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.slots.len() - 1
         });
         self.slots[slot] = Some(due);
-        self.queued += 1;
-        self.queue.push(Reverse((time, self.queued, slot)));
+        self.queue.push(Reverse((time, order, slot)));
     }
 
     pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
         self.machines.get_mut((node.0 as usize).checked_sub(1)?)
+    }
+
+    /// The zone and the capacity of a node. A node that has joined is like the last founder.
+    pub fn site(&self, node: NodeId) -> Option<(Zone, Resources)> {
+        self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
+    }
+
+    /// Whether a cut lies between two nodes.
+    pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
+        self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
     }
 
     pub fn note(&mut self, line: Line) {
@@ -178,28 +209,27 @@ impl<'a> World<'a> {
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
-        let mut arrival = self.now + self.rng.span(self.script.latency);
-        for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
-            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
-            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic(&packet)) {
-                let Some(delay) = fault.delay else { return };
-                arrival = arrival + delay;
-            }
+        if self.are_apart(from, to) {
+            return;
         }
-        if self.now < self.calm && self.rng.chance_ppm(self.script.loss_ppm.saturating_mul(2)) {
-            if self.rng.below(2) == 0 {
-                return;
-            }
-            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+        let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
+        let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
+        let Some((arrival, echo)) = network.arrival(&mut self.rng, from, to, traffic(&packet)) else { return };
+        if let Some(echo) = echo {
             self.at(echo, Due::Packet(from, to, packet.clone()));
         }
         self.at(arrival, Due::Packet(from, to, packet));
     }
 
     fn start(&mut self, node: NodeId) {
-        let (now, seed, blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
+        if let [Observed::Cluster(group, _), _] = &mut blank {
+            group.program = program;
+        }
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
+        machine.node.iter_mut().for_each(|node| node.program = program);
         (machine.paused, machine.wake) = ((now, false), Some(now));
         self.at(now, Due::Wake(node));
     }
@@ -290,7 +320,7 @@ impl<'a> World<'a> {
 
     fn review(&mut self) {
         self.spawn();
-        if self.now >= self.calm && self.steps.iter().all(Option::is_none) {
+        if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
             match self.unsettled() {
                 None => self.settled = true,
                 Some(what) => self.observer.borrow_mut().checker.require(
@@ -301,6 +331,14 @@ impl<'a> World<'a> {
             }
         }
         self.at(self.now + REVIEW, Due::Review);
+    }
+
+    /// An endless run may keep a cut or lose a majority for good. The cluster then owes no progress.
+    fn is_excused(&self) -> bool {
+        let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
+        let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        self.endless && !(whole && self.cuts.is_empty())
     }
 
     /// The first thing that keeps the run from ending.
