@@ -82,9 +82,16 @@ fn ranges_split_and_move_under_load_and_kills_and_no_write_is_lost_or_done_twice
         cluster.run("shards split 56000 --timeout 60s");
         shift(&cluster, 47_736, "g1");
         more_writes();
-        // n1 prefers to lead the global group, so it drives the move. It dies while the order is on its way or running.
-        let mut operator = cluster.connect(2, PATIENCE);
-        operator.send("POST /shards/move", "", r#"{"slot":0,"to":"g2"}"#).expect("n2 listens");
+        // n1 prefers to lead the global group, so it drives the move. It dies as soon as n2 shows the order.
+        let mut orders = Vec::new();
+        eventually("the second move begins", || {
+            // Closing the connection would cancel the request.
+            let mut order = cluster.connect(2, PATIENCE);
+            order.send("POST /shards/move", "", r#"{"slot":0,"to":"g2"}"#).ok()?;
+            orders.truncate(8);
+            orders.insert(0, order);
+            map(&cluster, 2).filter(|map| map["moves"] != 0 || map["ranges"][0]["group"] == "g2")
+        });
         cluster.kill(&[1]);
         shift(&cluster, 0, "g2");
         more_writes();
