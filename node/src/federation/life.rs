@@ -308,6 +308,7 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Refute(node, _)
             | Command::Report(node, ..)
             | Command::Resign(node, _)
+            | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
             Command::Suspect(_) | Command::Confirm(..) => votes,
             Command::Join(_)

@@ -49,6 +49,7 @@ impl Reasons {
                 | Decision::Pending(agent, _)
                 | Decision::Resumed(_, agent, _)
                 | Decision::Aborted(agent, ..)
+                | Decision::Rebalanced(agent, _)
                 | Decision::Ended(agent) => {
                     let reasons = self.0.entry(agent).or_default();
                     let is_first = reasons.back().is_none_or(|(last, _)| *last != index);
