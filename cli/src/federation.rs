@@ -61,6 +61,9 @@ struct Run {
     /// Run this case of `explore --migration`
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
     kills: Option<usize>,
+    /// Run this seed of `explore --regions`
+    #[arg(long, conflicts_with_all = ["script", "kills"])]
+    regions: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
     without: Vec<Rule>,
@@ -80,6 +83,9 @@ struct Explore {
     /// For each seed, kill either end of a move at each step and both at each pair of steps: 48 cases
     #[arg(long)]
     migration: bool,
+    /// Run three or four regions under a global group
+    #[arg(long, conflicts_with = "migration")]
+    regions: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
     without: Vec<Rule>,
@@ -120,10 +126,11 @@ fn options(without: &[Rule]) -> Options {
     Options { rules: without.iter().copied().fold(Rules::default(), Rules::without), ..Options::default() }
 }
 
-/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults.
-fn drawn(seed: u64, case: Option<usize>) -> Script {
+/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults in one cluster or in regions.
+fn drawn(seed: u64, case: Option<usize>, regions: bool) -> Script {
     match case.and_then(|case| draw::kills().nth(case - 1)) {
         Some(kills) => draw::migration(seed, kills),
+        None if regions => draw::regions(seed),
         None => draw::heavy(seed),
     }
 }
@@ -133,7 +140,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
         return tell_file(Path::new(file), run);
     }
     let mut script = match &run.script {
-        None => drawn(run.seed.unwrap_or(1), run.kills),
+        None => drawn(run.seed.unwrap_or(1), run.kills, run.regions),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
                 "there is no script \"{name}\": name a rule, or one of {}",
@@ -181,8 +188,14 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
 fn time_line(report: &Report) -> String {
     let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
     let mut text = String::new();
-    for (time, line) in &report.lines {
-        let _ = writeln!(text, "{}  {}", seconds(*time), line.to_string().replace('\n', &format!("\n{:21}", "")));
+    let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
+    let regions = (1..).zip(&report.regions).map(|(number, lines)| (format!("region {number}  "), lines));
+    let levels: Vec<_> = [own].into_iter().chain(regions).collect();
+    let mut lines: Vec<_> = levels.iter().flat_map(|(level, lines)| lines.iter().map(move |line| (level, line))).collect();
+    lines.sort_by_key(|(_, (time, _))| *time);
+    for (level, (time, line)) in lines {
+        let indent = format!("\n{}", " ".repeat(21 + level.len()));
+        let _ = writeln!(text, "{}  {level}{}", seconds(*time), line.to_string().replace('\n', &indent));
     }
     let Coverage { answers, records, .. } = report.coverage;
     let _ = match &report.violation {
@@ -206,7 +219,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
                 return (coverage, None);
             }
             let (seed, case) = nth(run);
-            let report = sim::run(&drawn(seed, case), &options);
+            let report = sim::run(&drawn(seed, case, explore.regions), &options);
             coverage.add(&report.coverage);
             if let Some(violation) = report.violation {
                 end.fetch_min(run, Ordering::Relaxed);
@@ -226,6 +239,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         let (seed, case) = nth(*run);
         let mut replay = format!("quorumscope federation run --seed {seed}");
         replay.extend(case.map(|case| format!(" --kills {case}")));
+        replay.extend(explore.regions.then_some(" --regions"));
         replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
         print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
         return Ok(exit_code(true, false));

@@ -102,6 +102,16 @@ rules! {
     SchedulerVersion = "scheduler-version", Safety;
     /// A verdict starts no agent: only an entry of the log does.
     DecideByLog = "decide-by-log", Safety;
+    /// A host of a global agent also needs a lease from the global group.
+    RegionLease = "region-lease", Safety;
+    /// A gateway reports that its region has stopped an agent only after the region's log says so.
+    ReleaseFirst = "release-first", Safety;
+    /// A region ignores a list of global agents that is older than its own.
+    MirrorByIndex = "mirror-by-index", Liveness;
+    /// A region stays the holder of its agents when its gateway restarts.
+    RegionOutlivesGateway = "region-outlives-gateway", Safety;
+    /// A region whose cluster group does not answer its gateway becomes suspect.
+    SilentRegionIsSuspect = "silent-region-is-suspect", Liveness;
 }
 
 impl fmt::Display for Rule {

@@ -11,26 +11,26 @@ use serde::{Deserialize, Serialize};
 pub const MAX_NODES: usize = 4_096;
 
 macro_rules! number {
-    ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
+    ($(#[$doc:meta])* $name:ident($inner:ty) $(, $prefix:literal)?) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub struct $name(pub $inner);
 
-        impl fmt::Display for $name {
+        $(impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!($prefix, "{}"), self.0)
             }
-        }
+        })?
     };
 }
 
 number!(
     /// An agent, numbered from 1 in the order of birth. A number is never used again.
-    AgentId(u64), "a"
+    AgentId(u64)
 );
 number!(
     /// One process's right to extend an agent's history. The first is 1.
-    Epoch(u64), "epoch "
+    Epoch(u64)
 );
 number!(
     /// The place of a record in an agent's history. The first is 1.
@@ -55,7 +55,54 @@ impl Version {
     pub const LATEST: Self = Self::BALANCING;
 }
 
+impl AgentId {
+    /// The global group numbers its agents from here on, so a region's own agents never have their numbers.
+    pub const GLOBAL: Self = Self(1 << 48);
+
+    /// The global agent g1, g2, ….
+    #[must_use]
+    pub const fn global(number: u32) -> Self {
+        Self(Self::GLOBAL.0 + number as u64)
+    }
+
+    /// Whether the global group has spawned it.
+    #[must_use]
+    pub fn is_global(self) -> bool {
+        self >= Self::GLOBAL
+    }
+}
+
+impl fmt::Display for AgentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.checked_sub(Self::GLOBAL.0) {
+            Some(number) => write!(f, "g{number}"),
+            None => write!(f, "a{}", self.0),
+        }
+    }
+}
+
+impl fmt::Display for Epoch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.parts() {
+            (Self(0), own) => write!(f, "epoch {own}"),
+            (Self(global), own) => write!(f, "epoch {global}.{own}"),
+        }
+    }
+}
+
 impl Epoch {
+    /// A region that holds this global epoch counts its own epochs from here. They lie below those of the next one.
+    #[must_use]
+    pub fn in_region(self) -> Self {
+        Self(self.0 << 32)
+    }
+
+    /// The global epoch, which is zero for a region's own agent, and the region's count.
+    #[must_use]
+    pub fn parts(self) -> (Self, u32) {
+        (Self(self.0 >> 32), self.0 as u32)
+    }
+
     /// The epoch after this one.
     #[must_use]
     pub fn next(self) -> Self {

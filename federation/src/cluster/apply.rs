@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::{
-    AbortCause, Agent, Chore, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, Member, Refusal, Role, Spec,
-    Want,
+    AbortCause, Agent, Chore, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, MAX_GLOBAL_AGENTS, Member,
+    Refusal, Role, Spec, Want,
 };
 use crate::join::Departure;
 use crate::rules::Rule;
@@ -62,6 +62,7 @@ impl ClusterGroup {
                 }
             }
             Command::End(agent) => self.on_end(agent)?,
+            Command::Mirror(mirror) => self.on_mirror(mirror)?,
             Command::Leave(node) => self.on_leave(node)?,
             Command::Resign(node, life) => {
                 self.trust(node)?;
@@ -95,7 +96,10 @@ impl ClusterGroup {
         }
         self.state.members.insert(node, Member { life, ..Member::default() });
         self.become_health(node, Health::Up, Decision::Up(node, life));
-        self.drop_copies(node, !self.rules.on(Rule::RestartNewEpoch));
+        // A gateway's restart does not end the leases of its region's hosts.
+        if !self.state.is_global() || !self.rules.on(Rule::RegionOutlivesGateway) {
+            self.drop_copies(node, !self.rules.on(Rule::RestartNewEpoch));
+        }
         Ok(())
     }
 
@@ -141,7 +145,7 @@ impl ClusterGroup {
                 return Err(Refusal::NameTaken);
             }
         }
-        if state.agents.len() + batch.len() > MAX_AGENTS {
+        if state.agents.len() + batch.len() > if state.is_global() { MAX_GLOBAL_AGENTS } else { MAX_AGENTS } {
             return Err(Refusal::TooManyAgents);
         }
         for spec in specs {
@@ -158,15 +162,20 @@ impl ClusterGroup {
     /// A repeated command succeeds, also after the agent is forgotten.
     fn on_end(&mut self, id: AgentId) -> Result<(), Refusal> {
         match self.living(id) {
+            _ if self.state.adopts(id) => return Err(Refusal::Global(id)),
             Ok(_) => self.decisions.push(Decision::Ended(id)),
             Err(Refusal::Ended(_)) => return Ok(()),
             Err(refusal) => return Err(refusal),
         }
+        self.end(id);
+        Ok(())
+    }
+
+    pub(super) fn end(&mut self, id: AgentId) {
         self.edit(id, |agent| {
             (agent.ended, agent.moving) = (true, None);
             agent.copies.iter_mut().for_each(|(_, copy)| copy.role = Role::Leaving);
         });
-        Ok(())
     }
 
     /// The node's holders may have a lease, so they must move. `settle` begins their moves.
@@ -194,7 +203,8 @@ impl ClusterGroup {
     }
 
     pub(super) fn living(&self, id: AgentId) -> Result<&Agent, Refusal> {
-        let was_born = (AgentId(1)..=self.state.born).contains(&id);
+        let first = if self.state.is_global() { AgentId::global(1) } else { AgentId(1) };
+        let was_born = (first..=self.state.born).contains(&id);
         let agent = self.state.agents.get(&id).filter(|agent| !agent.ended);
         agent.ok_or(if was_born { Refusal::Ended(id) } else { Refusal::NoAgent(id) })
     }

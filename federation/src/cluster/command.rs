@@ -3,12 +3,12 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Health, Mode, Move, Role, Spec};
+use super::{Health, Mirror, Mode, Move, Role, Spec};
 use crate::detector::Verdict;
 use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Life, Version};
+use crate::types::{AgentId, Epoch, Life, Resources, Version};
 
 /// A command. It names the state that it is about, so a late or repeated one does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +52,8 @@ pub enum Command {
     Done(NodeId, Chore),
     /// A voter's program knows this version of the scheduler. It must not be replaced by an older program afterwards.
     Knows(NodeId, Version),
+    /// A gateway tells its region which global agents it holds. It repeats the command until it succeeds.
+    Mirror(Mirror),
 }
 
 /// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
@@ -124,6 +126,12 @@ pub enum Refusal {
     /// The agent has ended.
     #[error("{0} has ended: spawn a new agent")]
     Ended(AgentId),
+    /// The agent belongs to the global group.
+    #[error("{0} is a global agent: ask the global group")]
+    Global(AgentId),
+    /// The region has taken the [`Mirror`] in, but a host still has a copy that the list lacks.
+    #[error("a host still has a copy of {0}: ask again")]
+    Releasing(AgentId),
 }
 
 /// Why a node got a copy.
@@ -196,6 +204,10 @@ pub enum Decision {
     Upgraded(Version),
     /// Another node scores so much more for an agent, which therefore moves.
     Rebalanced(AgentId, u32),
+    /// The region runs a global agent, under this global epoch.
+    Adopted(AgentId, Epoch),
+    /// The region no longer holds a global agent. Its host deletes the copy.
+    Released(AgentId),
 }
 
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
@@ -205,6 +217,10 @@ pub struct View {
     pub life: Life,
     /// Its health.
     pub health: Health,
+    /// The entry that last declared it up.
+    pub since: LogIndex,
+    /// The entry that last changed its health or one of its agents.
+    pub changed: LogIndex,
     /// Whether it is in quarantine.
     pub quarantined: bool,
     /// The topology in force.
@@ -230,6 +246,8 @@ pub struct Assignment {
     pub agent: AgentId,
     /// The name of its program.
     pub program: String,
+    /// What the copy reserves.
+    pub need: Resources,
     /// The role of the copy.
     pub role: Role,
     /// The entry that reserved the copy.

@@ -89,7 +89,9 @@ impl ClusterGroup {
             self.board.release(node, need);
             self.review(node);
         }
-        if droppable {
+        if droppable && self.state.adopts(id) {
+            self.forget(id);
+        } else if droppable {
             self.order(Chore::Drop(id));
         }
     }

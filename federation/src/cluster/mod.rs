@@ -10,6 +10,7 @@ mod apply;
 mod balance;
 mod command;
 mod edit;
+mod region;
 mod settle;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
 pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
+pub use region::{MAX_GLOBAL_AGENTS, Mirror};
 
 use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
@@ -233,6 +235,8 @@ pub struct Cluster {
     pub chores: BTreeSet<Chore>,
     /// The version of the scheduler.
     pub scheduler: Version,
+    /// In a region: the index of the latest [`Mirror`].
+    mirrored: LogIndex,
     /// Each voter, with the latest version that it knows.
     knows: BTreeMap<NodeId, Version>,
     /// The log time of the next look for moves by choice, and the first agent to look at.
@@ -285,13 +289,24 @@ impl Cluster {
             let agent = self.agents.get(&id)?;
             let Reservation { role, index: reservation, .. } = agent.copy(node)?;
             let (program, holder) = (agent.spec.program.clone(), agent.holder());
-            Some(Assignment { agent: id, program, role, reservation, epoch: agent.epoch, holder, moving: agent.moving })
+            Some(Assignment {
+                agent: id,
+                program,
+                need: agent.spec.need,
+                role,
+                reservation,
+                epoch: agent.epoch,
+                holder,
+                moving: agent.moving,
+            })
         });
         let admission = admitted.get(&node)?;
         let does_chores = admission.applicant.profile.kind == Kind::Voter && !admission.quarantined;
         Some(View {
             life: member.life,
             health: member.health,
+            since: member.since,
+            changed: member.changed,
             quarantined: admission.quarantined,
             topology,
             watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
@@ -333,6 +348,7 @@ impl ClusterGroup {
             topology: genesis.topology,
             born: AgentId(0),
             scheduler: Version::FIRST,
+            mirrored: LogIndex::ZERO,
             knows: voters.map(|voter| (voter.node, Version::FIRST)).collect(),
             round: (Wall(0), AgentId(0)),
             chores: BTreeSet::new(),
@@ -372,7 +388,7 @@ impl ClusterGroup {
     /// Applies one entry. Without a command only log time passes.
     ///
     /// # Errors
-    /// The command has changed nothing.
+    /// The command has changed nothing, unless it is a [`Mirror`] that is still [`Refusal::Releasing`].
     pub fn execute(&mut self, index: LogIndex, log_time: Wall, command: Option<Command>) -> Result<(), Refusal> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();

@@ -58,6 +58,8 @@ pub enum Cause {
     },
     /// It answers, but has had no lease for twice a lease's length.
     NoLease,
+    /// It is a gateway, and says that its region's cluster group has not answered for as long.
+    RegionSilent,
 }
 
 /// One node's opinion that another is dead.

@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use quorumscope_core::types::{Mono, NodeId};
 
 use super::link::{Link, Topic};
+use super::region::GlobalLease;
 use super::{Config, Effect, Event, Message, Reply, Request, Step};
 use crate::agent::{Change, State};
 use crate::cluster::{self, Assignment, Fact, Mode, Role};
@@ -28,6 +29,7 @@ pub(super) struct Context<'a> {
     pub config: &'a Config,
     pub now: Mono,
     pub leased: bool,
+    pub global_lease: &'a GlobalLease,
     pub link: &'a mut Link,
     pub out: &'a mut Vec<Effect>,
 }
@@ -266,7 +268,9 @@ impl AgentCopy {
         let (answer, change) = state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         let (epoch, seq) = (self.assignment.epoch, last.next());
         if request.read {
-            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale: !cx.leased }, cx);
+            let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
+            let stale = !cx.leased || !covered && cx.config.rules.on(Rule::RegionLease);
+            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale }, cx);
         }
         if !cx.config.rules.on(Rule::AcceptFirst) {
             reply(&request, Reply::Answered { answer: answer.clone(), seq, epoch, stale: false }, cx);

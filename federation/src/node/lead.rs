@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Span};
 
 use super::link::Topic;
-use super::{Effect, Message, Node, Standing};
+use super::{Effect, Message, Node};
 use crate::cluster::{Cluster, Command, Health};
 use crate::detector::Cause;
 use crate::rules::Rule;
@@ -62,7 +62,7 @@ impl Node {
         leadership.waits.retain(|node, (_, end)| now.mono < *end || suspect(node));
 
         // A leader that is down itself gets neither views nor rumours, so it watches all nodes.
-        if matches!(self.standing, Standing::Stranded | Standing::Refused) {
+        if cluster.members.get(&self.config.id).is_some_and(|member| member.health == Health::Down) {
             let up = cluster.members.iter().filter(|(_, member)| member.health == Health::Up);
             let watched: Vec<_> = up.map(|(node, member)| (*node, member.since)).collect();
             self.detector.watch(now.mono, &watched, &watched.iter().map(|(node, _)| *node).collect::<Vec<_>>());

@@ -40,6 +40,30 @@ pub(super) enum Topic {
     Chore(Chore),
     /// An empty read that shows whether the data group answers.
     Reach,
+    /// A host's view of its region in the global group, and with it the lease of global agents.
+    GlobalView,
+    /// A gateway's `Mirror`.
+    Mirror,
+    /// A gateway's empty read that shows whether its region's cluster group answers.
+    Region,
+}
+
+impl Topic {
+    /// The kind of its group, and the place of that group in [`Link::groups`].
+    fn group(self) -> (Group, usize) {
+        match self {
+            Self::Standing
+            | Self::View
+            | Self::Report(_)
+            | Self::Health(_)
+            | Self::Resign
+            | Self::Version
+            | Self::Done(_) => (Group::Cluster, 0),
+            Self::History(agent) if agent.is_global() => (Group::Data, 3),
+            Self::History(_) | Self::Chore(_) | Self::Reach => (Group::Data, 1),
+            Self::GlobalView | Self::Mirror | Self::Region => (Group::Cluster, 2),
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -59,32 +83,41 @@ struct Voters {
     guess: NodeId,
 }
 
+impl Voters {
+    fn of(all: Vec<NodeId>) -> Self {
+        Self { guess: all.first().copied().unwrap_or_default(), all }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     start: Incarnation,
     asked: u64,
-    groups: [Voters; 2],
+    /// Its own two groups, then those of the other level: a host's global groups, or a gateway's region.
+    groups: [Voters; 4],
     open: BTreeMap<Topic, Question>,
 }
 
 impl Link {
     /// `voters` are those of the cluster group and of the data group.
     pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
-        let groups = voters.map(|all| Voters { guess: all.first().copied().unwrap_or_default(), all });
+        let [cluster, data] = voters;
+        let groups = [cluster, data, Vec::new(), Vec::new()].map(Voters::of);
         Self { start, asked: 0, groups, open: BTreeMap::new() }
+    }
+
+    /// Names the voters of the other level's cluster group and data group.
+    pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
+        (self.groups[2], self.groups[3]) = (Voters::of(cluster), Voters::of(data));
     }
 
     pub(super) fn is_open(&self, topic: Topic) -> bool {
         self.open.contains_key(&topic)
     }
 
-    /// When it first sent the oldest open question to the data group.
+    /// When it first sent the oldest open question to its own data group.
     pub(super) fn awaits_data_since(&self) -> Option<Mono> {
-        self.open
-            .values()
-            .filter(|question| question.ask.group == Group::Data)
-            .map(|question| question.first_sent)
-            .min()
+        self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, question)| question.first_sent).min()
     }
 
     /// Gives up the questions of these topics. A command among them may still be applied.
@@ -101,8 +134,8 @@ impl Link {
     }
 
     pub(super) fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
-        for question in self.open.values_mut().filter(|question| now >= question.retry) {
-            let voters = &mut self.groups[question.ask.group as usize];
+        for (topic, question) in self.open.iter_mut().filter(|(_, question)| now >= question.retry) {
+            let voters = &mut self.groups[topic.group().1];
             if voters.guess == question.to {
                 let next = voters.all.iter().skip_while(|voter| **voter != question.to).nth(1);
                 voters.guess = next.or(voters.all.first()).copied().unwrap_or_default();
@@ -127,7 +160,7 @@ impl Link {
                 return Some((topic, self.open.remove(&topic)?.first_sent, result));
             }
             Outcome::NotLeader { leader: Some(leader) } if !question.redirected => {
-                self.groups[question.ask.group as usize].guess = leader;
+                self.groups[topic.group().1].guess = leader;
                 (question.to, question.retry, question.redirected) = (leader, now + RETRY, true);
                 out.push(Effect::Ask(leader, question.ask.clone()));
             }
@@ -143,14 +176,10 @@ impl Link {
     }
 
     fn ask(&mut self, now: Mono, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
-        let group = if matches!(topic, Topic::History(_) | Topic::Chore(_) | Topic::Reach) {
-            Group::Data
-        } else {
-            Group::Cluster
-        };
+        let (group, place) = topic.group();
         self.asked += 1;
         let ask = Ask { group, start: self.start, number: RequestNumber(self.asked), read, bytes };
-        let to = self.groups[group as usize].guess;
+        let to = self.groups[place].guess;
         out.push(Effect::Ask(to, ask.clone()));
         self.open.insert(topic, Question { ask, first_sent: now, to, retry: now + RETRY, redirected: false });
     }

@@ -10,10 +10,12 @@
 //! The program must authenticate its peers. The groups believe the node number in a command.
 
 mod copy;
+mod gateway;
 mod lead;
 mod link;
 mod message;
 mod reach;
+mod region;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +23,7 @@ use std::sync::Arc;
 use quorumscope_core::types::{Incarnation, Mono, NodeId};
 
 pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
+pub use region::Global;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
 use crate::cluster::{Command, Health, Refusal, View};
@@ -30,9 +33,11 @@ use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
 use crate::types::{AgentId, Life, Version, decode};
 use copy::{AgentCopy, Context};
+use gateway::Gateway;
 use lead::Leadership;
 use link::{Link, Topic};
 use reach::Reach;
+use region::GlobalLease;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
@@ -87,6 +92,8 @@ pub struct Node {
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
     reach: Reach,
+    global_lease: GlobalLease,
+    gateway: Option<Gateway>,
 }
 
 impl Node {
@@ -109,6 +116,8 @@ impl Node {
             gossip_peers: Vec::new(),
             leadership: None,
             reach: Reach::default(),
+            global_lease: GlobalLease::default(),
+            gateway: None,
             config,
         }
     }
@@ -149,6 +158,8 @@ impl Node {
         self.link.tick(now, out);
         self.detect(now, out);
         self.check_reach(now, out);
+        self.renew_global(now, out);
+        self.tend_region(now, out);
         self.renew(now, out);
         let dead = if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.judged.clone() };
         let (copies, mut cx) = self.context(now, out);
@@ -195,6 +206,10 @@ impl Node {
                     copies.entry(agent).and_modify(|copy| copy.on_answer(&answer, &mut cx));
                 }
                 Some((Topic::Chore(chore), _, answer)) => self.on_chore(now, chore, &answer, out),
+                Some((Topic::GlobalView, sent, answer)) => self.on_global_view(sent, &answer),
+                Some((topic @ (Topic::Mirror | Topic::Region), _, answer)) => {
+                    self.on_region_answer(now, topic, &answer, out)
+                }
                 Some((Topic::Reach, ..)) => self.on_reached(now, out),
                 Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
                 | None => {}
@@ -232,6 +247,7 @@ impl Node {
         }
         self.next_renewal = now + self.config.timing.renewal();
         match (self.standing, &self.config.application) {
+            (Standing::Starting, _) if self.region_is_silent(now) => {}
             (Standing::Joining, Some(application)) => {
                 self.link.command(now, topic, &Command::Join(application.clone()), out)
             }
@@ -256,7 +272,8 @@ impl Node {
         self.renew_now(now, out);
     }
 
-    fn on_view(&mut self, now: Mono, sent: Mono, view: View, out: &mut Vec<Effect>) {
+    fn on_view(&mut self, now: Mono, sent: Mono, mut view: View, out: &mut Vec<Effect>) {
+        self.pass_on(now, &mut view, out);
         if view.left {
             out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
             self.detector.watch(now, &[], &[]);
@@ -270,7 +287,7 @@ impl Node {
             // The answer may be old. The leader can rely only on the read coming after its sending.
             Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
             Health::Up => self.lease_end = now + self.config.timing.lease,
-            Health::Suspect(suspicion, _) if !view.quarantined => {
+            Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
                 self.link.command(now, Topic::Standing, &Command::Refute(self.config.id, suspicion), out);
             }
             Health::Suspect(..) | Health::Down => {}
@@ -311,6 +328,9 @@ impl Node {
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // A process that wakes from a pause may see a request before its next tick.
         let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
-        (&mut self.copies, Context { config: &self.config, now, leased, link: &mut self.link, out })
+        (
+            &mut self.copies,
+            Context { config: &self.config, now, leased, global_lease: &self.global_lease, link: &mut self.link, out },
+        )
     }
 }

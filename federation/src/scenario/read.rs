@@ -112,7 +112,11 @@ fn written(file: &File, name: &Word) -> Read<Script> {
         return Err(wrong(size, "`script` brings its own cluster: remove this key"));
     }
     let unknown = || wrong(name, format!("there is no such script: name a rule, or {}", named::EXAMPLES.join(", ")));
-    named::script(name.get_ref()).ok_or_else(unknown)
+    let script = named::script(name.get_ref()).ok_or_else(unknown)?;
+    if !script.regions.is_empty() {
+        return Err(wrong(name, "this script has several clusters: run it with `quorumscope federation run`"));
+    }
+    Ok(script)
 }
 
 /// The nodes go round the zones. The first vote and host nothing, and the last are edge nodes.

@@ -169,7 +169,7 @@ impl Checker {
         let before = core::mem::replace(&mut self.cluster, cluster.clone());
         let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
         self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
-        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id)) {
+        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
             let dropped = self.models.get(id).is_some_and(|model| model.dropped);
             self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
         }
@@ -181,15 +181,21 @@ impl Checker {
             self.require(earlier.is_none_or(|earlier| earlier.epoch <= agent.epoch), Invariant::OneOwner, || {
                 format!("the epoch of {id} fell")
             });
-            if let Some(owner) = agent.holder().and_then(|node| Some((node, cluster.members.get(&node)?.life))) {
-                let first = *self.owners.entry((*id, agent.epoch)).or_insert(owner);
-                self.require(first == owner, Invariant::OneOwner, || {
-                    format!("{} of {id} passed to a new process of {}", agent.epoch, owner.0)
-                });
+            if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
+                // A region outlives the processes of its gateway.
+                self.owns((*node, if cluster.is_global() { Life::default() } else { member.life }), *id, agent.epoch);
             }
             self.check_placement(cluster, &free, (*id, agent), earlier);
         }
         true
+    }
+
+    /// A log has given an epoch to a process.
+    pub fn owns(&mut self, owner: (NodeId, Life), agent: AgentId, epoch: Epoch) {
+        let first = *self.owners.entry((agent, epoch)).or_insert(owner);
+        self.require(first == owner, Invariant::OneOwner, || {
+            format!("{epoch} of {agent} passed to a new process of {}", owner.0)
+        });
     }
 
     /// A replica of the data group has applied an entry.

@@ -8,6 +8,7 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
 use serde::{Deserialize, Serialize};
 
 use super::machine::Packet;
+use super::regions::ABROAD;
 use super::world::{Due, OUTSIDE, World};
 use crate::node::{Message, Reply, Request};
 use crate::types::{AgentId, Resources, Seq};
@@ -63,7 +64,8 @@ impl World {
     /// Adds a client that sends its first request after this time.
     pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
         let place = self.clients.len();
-        let (id, number, host) = (ClientId(place as u64 + 1), RequestNumber(0), self.host_after(OUTSIDE));
+        let (id, number, host) =
+            (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
         self.clients.push(Client {
             id,
             agent,
@@ -113,7 +115,7 @@ impl World {
     }
 
     pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
-        let place = (id.0 as usize).wrapping_sub(1);
+        let place = id.0.wrapping_sub(self.first_client()) as usize;
         let Some(client) =
             self.clients.get_mut(place).filter(|client| client.open.is_some() && client.number == number)
         else {
@@ -152,8 +154,15 @@ impl World {
         self.at(self.now + wait, Due::Client(place));
     }
 
-    /// The next node that has any capacity.
+    fn first_client(&self) -> u64 {
+        if self.script.regions.is_empty() { 1 } else { u64::from(ABROAD) + 1 }
+    }
+
+    /// The next node that has any capacity. A client of a global agent tries the nodes of all regions.
     fn host_after(&self, node: NodeId) -> NodeId {
+        if let Some(host) = self.border.hosts.iter().find(|host| **host > node).or(self.border.hosts.first()) {
+            return *host;
+        }
         let count = self.machines.len();
         let hosts = |place: &usize| {
             self.script.founders.get(*place).is_none_or(|(_, capacity)| *capacity != Resources::default())

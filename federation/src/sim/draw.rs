@@ -9,7 +9,7 @@ use crate::cluster::{Mode, Spec};
 use crate::data::MAX_SESSIONS;
 use crate::node::Step;
 use crate::topology::Topology;
-use crate::types::{AgentId, Zone};
+use crate::types::{AgentId, Resources, Zone};
 
 pub(crate) struct Dice(pub Rng);
 
@@ -128,6 +128,54 @@ pub fn heavy(seed: u64) -> Script {
         directory: false,
         steps,
         promise: None,
+        regions: Vec::new(),
+    }
+}
+
+/// Three or four regions with heavy faults of their own, and as many faults and commands in the global group.
+#[must_use]
+pub fn regions(seed: u64) -> Script {
+    // Each node of a region has room for the global agents, since a region does not hand back what it cannot place.
+    let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
+    let mut dice = Dice(Rng::new(seed, 6));
+    let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
+    let region = |number: u32| {
+        let mut region = heavy(dice.0.bits());
+        region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
+        region.steps.truncate(6);
+        if number == lost {
+            let time = When::At(Time(0) + dice.millis(2_000, 10_000));
+            region.steps = region.cluster_voters.iter().map(|voter| (time, Action::Crash(*voter, FOREVER))).collect();
+        }
+        region
+    };
+    let regions = (1..=count).map(region).collect();
+    let global = |agent: AgentId| AgentId::global(agent.0 as u32);
+    let step = |_| {
+        let action = match dice.action(count, agents, NodeId(count)) {
+            Action::Migrate(agent, to, mode) => Action::Migrate(global(agent), to, mode),
+            Action::Abort(agent) => Action::Abort(global(agent)),
+            Action::End(agent) => Action::End(global(agent)),
+            // A new gateway would have no region. And one voter that is up must remain for the chores.
+            Action::Join { .. } | Action::Quarantine(NodeId(..=3)) => return None,
+            action => action,
+        };
+        Some((When::At(Time(0) + dice.millis(2_000, 14_000)), action))
+    };
+    let steps = (0..8 + seed % 13).filter_map(step).collect();
+    let spec =
+        |number| Spec { need: small(1), replicas: dice.pick([1, 1, 2]), data: vec![NodeId(count)], ..agent(number) };
+    Script {
+        seed,
+        agents: (1..=agents).map(spec).collect(),
+        founders: (1..=count).map(|region| (Zone(region), small(dice.number(1, 3)))).collect(),
+        latency: (Span::from_millis(5), dice.millis(10, 80)),
+        loss_ppm: dice.pick([0, 5_000, 30_000]),
+        drift: true,
+        clients: vec![(AgentId::global(1), 0), (AgentId::global(1), 1_000_000), (AgentId::global(agents), 500_000)],
+        steps,
+        regions,
+        ..named::calm()
     }
 }
 

@@ -51,7 +51,7 @@ impl World {
 
     /// The operator asks for the script's agents until they exist.
     pub fn spawn(&mut self) {
-        if self.observer.borrow().checker.cluster.born.0 < self.script.agents.len() as u64 {
+        if self.observer.borrow().checker.cluster.born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64 {
             self.operate(&Command::Spawn(self.script.agents.clone()));
         }
     }

@@ -15,6 +15,7 @@ mod machine;
 pub mod measure;
 pub mod named;
 pub(crate) mod network;
+mod regions;
 mod restraint;
 pub mod script;
 mod tell;
@@ -39,7 +40,6 @@ use crate::cluster::{Choice, Chore, Decision, Role};
 use crate::join::Departure;
 use crate::node::Event;
 use crate::rules::Rules;
-use crate::types::Epoch;
 
 /// How a script runs.
 #[derive(Clone, Debug)]
@@ -94,6 +94,8 @@ pub struct Report {
     pub coverage: Coverage,
     /// The time line, if the options ask for it.
     pub lines: Vec<(Time, Line)>,
+    /// The time line of each region.
+    pub regions: Vec<Vec<(Time, Line)>>,
 }
 
 macro_rules! counters {
@@ -163,6 +165,8 @@ counters! {
     expired,
     /// Moves that the scheduler began by choice.
     moves_by_choice,
+    /// Global agents that a region began to run.
+    adoptions,
 }
 
 impl Coverage {
@@ -176,7 +180,7 @@ impl Coverage {
                 Decision::Quarantined(_) => &mut self.quarantines,
                 Decision::Refuted(_) => &mut self.refutations,
                 Decision::Confirmed(_) => &mut self.confirmations,
-                Decision::Placed { role: Role::Holder, epoch, choice, .. } if *epoch > Epoch(1) => {
+                Decision::Placed { role: Role::Holder, epoch, choice, .. } if epoch.parts().1 > 1 => {
                     self.promotions += u64::from(matches!(choice, Choice::Promoted(_)));
                     &mut self.recoveries
                 }
@@ -186,12 +190,14 @@ impl Coverage {
                 Decision::Done(Chore::Drop(_)) => &mut self.ended,
                 Decision::Departed(_, Departure::Left) => &mut self.left,
                 Decision::Resigned(_) => &mut self.resigned,
+                Decision::Adopted(..) => &mut self.adoptions,
                 Decision::Rebalanced(..) => &mut self.moves_by_choice,
                 Decision::Up(..)
                 | Decision::Placed { .. }
                 | Decision::Reported(..)
                 | Decision::Ended(_)
                 | Decision::Upgraded(_)
+                | Decision::Released(_)
                 | Decision::Done(Chore::Ban(_))
                 | Decision::Departed(_, Departure::Leaving) => return,
             },
@@ -203,6 +209,9 @@ impl Coverage {
 /// Runs a script until an invariant breaks or the cluster has settled after the last fault.
 #[must_use]
 pub fn run(script: &Script, options: &Options) -> Report {
+    if !script.regions.is_empty() {
+        return regions::run(script, options);
+    }
     let mut world = world::World::new(script, options);
     world.run_until(Time(u64::MAX));
     world.report()
@@ -213,11 +222,18 @@ pub fn run(script: &Script, options: &Options) -> Report {
 pub fn shrink(mut script: Script, options: &Options) -> Script {
     let broken = |script: &Script| run(script, options).violation.map(|violation| violation.invariant);
     let Some(invariant) = broken(&script) else { return script };
-    for place in (0..script.steps.len()).rev() {
-        let step = script.steps.remove(place);
-        if broken(&script) != Some(invariant) {
-            script.steps.insert(place, step);
+    for level in 0..=script.regions.len() {
+        for place in (0..steps(&mut script, level).len()).rev() {
+            let step = steps(&mut script, level).remove(place);
+            if broken(&script) != Some(invariant) {
+                steps(&mut script, level).insert(place, step);
+            }
         }
     }
     script
+}
+
+/// The steps of a region, or with zero the script's own.
+fn steps(script: &mut Script, region: usize) -> &mut Vec<(script::When, script::Action)> {
+    script.regions.get_mut(region.wrapping_sub(1)).map_or(&mut script.steps, |region| &mut region.steps)
 }

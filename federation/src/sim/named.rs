@@ -16,12 +16,13 @@ use crate::types::{AgentId, Resources, Zone};
 pub(super) const SOURCE: NodeId = NodeId(4);
 pub(super) const TARGET: NodeId = NodeId(5);
 const AGENT: AgentId = AgentId(1);
+const GLOBAL: AgentId = AgentId::global(1);
 const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
-pub const EXAMPLES: [&str; 7] =
-    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns"];
+pub const EXAMPLES: [&str; 8] =
+    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns", "split-region"];
 
 /// The example of this name, or the witness of the rule of this name.
 #[must_use]
@@ -40,6 +41,7 @@ pub fn script(name: &str) -> Option<Script> {
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
         "host-returns" => host_returns(),
+        "split-region" => three_regions([disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)))]),
         _ => witness(name.parse().ok()?).0,
     })
 }
@@ -128,6 +130,27 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
             (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
         }
+        Rule::RegionLease => {
+            let split = disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)));
+            (three_regions([split]), Invariant::OneReader)
+        }
+        Rule::ReleaseFirst => {
+            (unheard(Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::StopStart)), Invariant::OneReader)
+        }
+        Rule::RegionOutlivesGateway => (unheard(Action::Crash(NodeId(1), millis(10))), Invariant::OneReader),
+        Rule::MirrorByIndex => {
+            let late = delay(1_400, &[1], &[1], Traffic::Commands, 4_000, 1_200);
+            (
+                three_regions([late, at(3_500, Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::Live))]),
+                Invariant::Progress,
+            )
+        }
+        Rule::SilentRegionIsSuspect => {
+            let mut script = three_regions([]);
+            script.regions[0].steps =
+                VOTERS.iter().map(|voter| at(3_000, Action::Crash(NodeId(*voter), FOREVER))).collect();
+            (script, Invariant::Progress)
+        }
         Rule::DecideByLog => {
             let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
             (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
@@ -165,6 +188,26 @@ fn host_returns() -> Script {
     with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
 }
 
+/// Three regions that begin like any other script. The global counter g1 runs in the first.
+fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    Script {
+        founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
+        latency: (millis(10), millis(20)),
+        agents: vec![Spec { data: Vec::new(), ..agent(1) }],
+        clients: vec![(GLOBAL, 0), (GLOBAL, 1_000_000)],
+        regions: (2..5).map(|seed| Script { seed, ..calm() }).collect(),
+        ..with(steps)
+    }
+}
+
+/// The global agent's host hears nothing of its region while this happens. The second region stands by.
+fn unheard(action: Action) -> Script {
+    let mut script = three_regions([at(3_100, action)]);
+    script.regions[0].steps = vec![disturb(3_000, fault(&[4, 5, 6], VOTERS, Traffic::Views, millis(1_800)))];
+    script.agents[0].replicas = 2;
+    Script { clients: vec![(GLOBAL, 1_000_000); 4], ..script }
+}
+
 /// The common beginning, without steps.
 pub(crate) fn calm() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
@@ -185,6 +228,7 @@ pub(crate) fn calm() -> Script {
         sessions: MAX_SESSIONS,
         steps: Vec::new(),
         promise: None,
+        regions: Vec::new(),
     }
 }
 

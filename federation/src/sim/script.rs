@@ -47,6 +47,9 @@ pub struct Script {
     pub steps: Vec<(When, Action)>,
     /// What this run promises about the failure detector.
     pub promise: Option<Promise>,
+    /// With regions this script is that of the global group. Its node n is the gateway of region n, its agents are g1,
+    /// g2, …, and its disturbances treat the nodes of a region like their gateway.
+    pub regions: Vec<Script>,
 }
 
 /// When an action happens.

@@ -109,6 +109,7 @@ impl Display for Verdict {
                 )
             }
             Cause::NoLease => write!(f, "{node} answers {by}, but has had no lease for twice a lease's length"),
+            Cause::RegionSilent => write!(f, "{node} has had no answer from its region for twice a lease's length"),
         }
     }
 }
@@ -159,6 +160,8 @@ impl Display for Decision {
             Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
             Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
             Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
+            Self::Adopted(agent, epoch) => write!(f, "the region runs {agent}, in the global {epoch}"),
+            Self::Released(agent) => write!(f, "the region gives up {agent}"),
             Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
         }
     }

@@ -28,6 +28,7 @@ fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
 fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
     let mut coverage = Coverage::default();
     (0..30).for_each(|seed| coverage.add(&passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    (0..4).for_each(|seed| coverage.add(&passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
     assert!(coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
@@ -60,6 +61,7 @@ fn the_time_line_of_each_example_says_why_the_agent_went_where() {
         "n4 has left",
         "the data group knows that a1 has ended",
         "a1 moves by choice: another node scores 1000 more",
+        "g1 goes to n2 in epoch 2",
     ];
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
         let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });
@@ -89,4 +91,16 @@ fn a_leader_in_quarantine_still_finds_a_dead_node() {
         let steps = steps.map(|(seconds, action)| (When::At(Time(0) + Span::from_secs(seconds)), action)).into();
         assert_eq!(run(&Script { steps, ..named::calm() }, &Options::default()).violation, None, "{voter}");
     }
+}
+
+#[test]
+fn a_region_that_is_cut_off_keeps_its_own_agents_and_another_region_takes_the_global_one() {
+    let report = run(&named::script("split-region").unwrap(), &Options { tell: true, ..Options::default() });
+    let during_cut = |region: usize| {
+        let lines = report.regions[region].iter().filter(|(time, _)| (3_000_000..9_000_000).contains(&time.0));
+        lines.map(|(_, line)| line.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(during_cut(0), [""; 0], "no suspicion and no new epoch");
+    assert!(during_cut(1).iter().any(|line| line.contains("serves g1 in epoch 2.1")), "{:?}", during_cut(1));
+    assert!(report.coverage.stale_reads > 0);
 }

@@ -16,6 +16,7 @@ use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
 use super::network::Network;
+use super::regions::{ABROAD, Border, gateway};
 use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
@@ -29,9 +30,9 @@ use crate::types::{Resources, Version, Zone, decode, encode};
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
 /// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
-const PATIENCE: Span = Span::from_secs(90);
+pub(super) const PATIENCE: Span = Span::from_secs(90);
 /// How often the world looks whether the run is over.
-const REVIEW: Span = Span::from_millis(250);
+pub(super) const REVIEW: Span = Span::from_millis(250);
 /// Steps come before the other events of their time. So a step that is added during a run acts like one of the script.
 const AFTER_STEPS: u64 = 1 << 32;
 
@@ -64,6 +65,7 @@ pub(super) struct World {
     pub old: Nodes,
     /// The zones that are cut off.
     pub cuts: Vec<Zones>,
+    pub border: Border,
     /// The end of the last fault.
     pub calm: Time,
     pub coverage: Coverage,
@@ -86,6 +88,7 @@ impl World {
     pub fn new(script: &Script, options: &Options) -> Self {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
+        let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
@@ -106,6 +109,7 @@ impl World {
             disturbances: Vec::new(),
             old: script.old,
             cuts: Vec::new(),
+            border: Border::default(),
             calm: Time(0),
             coverage: Coverage::default(),
             lines: Vec::new(),
@@ -137,6 +141,7 @@ impl World {
             (self.now, self.coverage.events) = (time, self.coverage.events + 1);
             match self.slots[slot].take() {
                 Some(Due::Packet(_, OUTSIDE, packet)) => self.on_outside(packet),
+                Some(Due::Packet(from, to, packet)) if to.0 > ABROAD => self.export(from, to, packet),
                 Some(Due::Packet(from, to, packet)) => self.on_node(to, Some((from, packet))),
                 Some(Due::Wake(node)) => self.on_node(node, None),
                 Some(Due::Start(node)) => self.start(node),
@@ -148,11 +153,23 @@ impl World {
         }
     }
 
+    /// The time of its next event.
+    pub fn next_time(&self) -> Option<Time> {
+        self.queue.peek().map(|Reverse((time, ..))| *time)
+    }
+
     pub fn report(mut self) -> Report {
         let checker = &mut self.observer.borrow_mut().checker;
         self.coverage.records = checker.records();
         let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
-        Report { violation, ended: self.now, digest: checker.digest(), coverage: self.coverage, lines: self.lines }
+        Report {
+            violation,
+            ended: self.now,
+            digest: checker.digest(),
+            coverage: self.coverage,
+            lines: self.lines,
+            regions: Vec::new(),
+        }
     }
 
     pub fn add_step(&mut self, step: (When, Action)) {
@@ -198,6 +215,9 @@ impl World {
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        if self.crosses(to, &packet) {
+            return self.export(from, to, packet);
+        }
         if from == to {
             return self.at(self.now + Span(50), Due::Packet(from, to, packet));
         }
@@ -209,7 +229,9 @@ impl World {
         }
         let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
         let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
-        let Some((arrival, echo)) = network.arrival(&mut self.rng, from, to, traffic(&packet)) else { return };
+        let Some((arrival, echo)) = network.arrival(&mut self.rng, gateway(from), gateway(to), traffic(&packet)) else {
+            return;
+        };
         if let Some(echo) = echo {
             self.at(echo, Due::Packet(from, to, packet.clone()));
         }
@@ -224,8 +246,10 @@ impl World {
         }
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
-        machine.node.iter_mut().for_each(|node| node.program = program);
         (machine.paused, machine.wake) = ((now, false), Some(now));
+        let mut process = machine.node.take().map(|process| self.connect(node, process));
+        process.iter_mut().for_each(|process| process.program = program);
+        self.machine(node).into_iter().for_each(|machine| machine.node = process.take());
         self.at(now, Due::Wake(node));
     }
 
@@ -329,7 +353,7 @@ impl World {
     }
 
     /// An endless run may keep a cut or lose a majority for good. The cluster then owes no progress.
-    fn is_excused(&self) -> bool {
+    pub fn is_excused(&self) -> bool {
         let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
         let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
         let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
@@ -337,7 +361,7 @@ impl World {
     }
 
     /// The first thing that keeps the run from ending.
-    fn unsettled(&self) -> Option<String> {
+    pub fn unsettled(&self) -> Option<String> {
         let cluster = &self.observer.borrow().checker.cluster;
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);

@@ -1,0 +1,76 @@
+//! How does one state machine serve a region and the global group?
+//!
+//! A region is an ordinary cluster. The global group is one too: its nodes are the regions' gateways, a node's capacity
+//! is the region's quota, and a holder is a region. A gateway copies the list of the agents that its region holds into
+//! the region's log, as a [`Mirror`]. The region places them like its own.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::LogIndex;
+use serde::{Deserialize, Serialize};
+
+use super::apply::require;
+use super::{Agent, Cluster, ClusterGroup, Decision, Refusal, Spec, Want};
+use crate::rules::Rule;
+use crate::types::{AgentId, Epoch, Resources};
+
+/// The most agents of the global group. One entry can list them all.
+pub const MAX_GLOBAL_AGENTS: usize = 4_096;
+
+/// The global agents that a region may run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mirror {
+    /// The entry of the global group that last changed the region or one of its agents.
+    pub index: LogIndex,
+    /// Each agent with its global epoch, its program and its need.
+    pub agents: BTreeMap<AgentId, (Epoch, String, Resources)>,
+}
+
+impl Cluster {
+    /// Whether its nodes are regions.
+    #[must_use]
+    pub fn is_global(&self) -> bool {
+        self.born.is_global()
+    }
+
+    /// Whether this region runs the agent for the global group, which alone can end it.
+    #[must_use]
+    pub fn adopts(&self, agent: AgentId) -> bool {
+        agent.is_global() && !self.is_global()
+    }
+}
+
+impl ClusterGroup {
+    /// Turns a new group into the global one.
+    #[must_use]
+    pub fn of_regions(mut self) -> Self {
+        self.state.born = AgentId::GLOBAL;
+        self
+    }
+
+    /// Releases each agent that the list lacks or has in another epoch, and adopts the listed ones that are not here.
+    pub(super) fn on_mirror(&mut self, Mirror { index, agents }: Mirror) -> Result<(), Refusal> {
+        if self.state.is_global() || agents.len() > MAX_GLOBAL_AGENTS || !agents.keys().all(|id| id.is_global()) {
+            return Err(Refusal::Malformed);
+        }
+        require(index >= self.state.mirrored || !self.rules.on(Rule::MirrorByIndex))?;
+        self.state.mirrored = index;
+        let listed = |id, agent: &Agent| agents.get(id).is_some_and(|(epoch, ..)| *epoch == agent.epoch.parts().0);
+        let unlisted =
+            self.state.agents.range(AgentId::GLOBAL..).filter(|(id, agent)| !agent.ended && !listed(*id, agent));
+        for id in unlisted.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.decisions.push(Decision::Released(id));
+            self.end(id);
+        }
+        for (id, (epoch, program, need)) in agents {
+            if !self.state.agents.contains_key(&id) {
+                let spec = Spec { program, need, replicas: 1, ..Spec::default() };
+                self.state.agents.insert(id, Agent { spec, epoch: epoch.in_region(), ..Agent::default() });
+                self.state.due.insert((Want::Holder, id));
+                self.decisions.push(Decision::Adopted(id, epoch));
+            }
+        }
+        let releasing = self.state.agents.range(AgentId::GLOBAL..).find(|(_, agent)| agent.ended);
+        releasing.map_or(Ok(()), |(id, _)| Err(Refusal::Releasing(*id)))
+    }
+}
