@@ -17,6 +17,8 @@ use crate::types::{AgentId, encode};
 
 /// After this long without an answer the question goes to the next voter.
 const RETRY: Span = Span::from_millis(300);
+/// A node starts at most this many agents between two ticks. Thousands at once would delay every lease and record.
+const STARTS_PER_TICK: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
@@ -93,6 +95,8 @@ impl Voters {
 pub(super) struct Link {
     start: Incarnation,
     asked: u64,
+    /// The agents that have started since the last tick.
+    starts: usize,
     /// Its own two groups, then those of the other level: a host's global groups, or a gateway's region.
     groups: [Voters; 4],
     open: BTreeMap<Topic, Question>,
@@ -103,7 +107,7 @@ impl Link {
     pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
         let [cluster, data] = voters;
         let groups = [cluster, data, Vec::new(), Vec::new()].map(Voters::of);
-        Self { start, asked: 0, groups, open: BTreeMap::new() }
+        Self { start, asked: 0, starts: 0, groups, open: BTreeMap::new() }
     }
 
     /// Names the voters of the other level's cluster group and data group.
@@ -133,7 +137,14 @@ impl Link {
         self.ask(now, topic, true, encode(query), out);
     }
 
+    /// Counts the start of an agent. If it is one too many, the agent tries again at the next tick.
+    pub(super) fn may_start(&mut self) -> bool {
+        self.starts += 1;
+        self.starts <= STARTS_PER_TICK
+    }
+
     pub(super) fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        self.starts = 0;
         for (topic, question) in self.open.iter_mut().filter(|(_, question)| now >= question.retry) {
             let voters = &mut self.groups[topic.group().1];
             if voters.guess == question.to {
