@@ -173,12 +173,14 @@ fn late_quiesce() -> Script {
 /// The host restarts, and the next holder is slow to reach the data group. The agent ends between its `Acquire` and its
 /// load, and it does not hear of that.
 fn end_during_start() -> Script {
-    with([
+    let script = with([
         delay(3_000, &[4, 5], VOTERS, Traffic::Data, 250, 3_000),
         at(3_000, Action::Crash(SOURCE, millis(100))),
         disturb(3_250, fault(&[4, 5], VOTERS, Traffic::Views, millis(1_500))),
         at(3_720, Action::End(AGENT)),
-    ])
+    ]);
+    // One of the readers comes before the writer's record is fenced.
+    Script { clients: [(AGENT, 0)].into_iter().chain([(AGENT, 1_000_000); 5]).collect(), ..script }
 }
 
 /// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.

@@ -316,6 +316,7 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Migrate { .. }
             | Command::Abort(..)
             | Command::Quarantine(_)
+            | Command::Mirror(_)
             | Command::End(_)
             | Command::Leave(_) => false,
         }),
