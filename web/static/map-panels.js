@@ -29,8 +29,8 @@ export function nodeWords({ kind, status, power, level, leased, leads: [cluster,
 }
 
 /** What a copy of an agent shows beside its name. */
-export function roleWords({ count, writes }, role) {
-  const holder = writes === "waiting" ? "waits" : String(count);
+export function roleWords({ count, writes }, role, terse) {
+  const holder = writes === "waiting" ? "waits" : terse ? "runs" : String(count);
   return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
 }
 

@@ -10,6 +10,7 @@ export const SHAPES = {
   observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
   edge: "M0-43 37-21.5V21.5L0 43-37 21.5V-21.5Z",
 };
+const MARKS = { on: "", crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
 /** The gauge is full at this φ, in tenths. */
 const DOUBT = 80;
 
@@ -103,10 +104,12 @@ export class Picture {
     const { sites } = this.layout;
     const { zones, bands, nodes, size, roomy, chip } = (this.plan = arrange(sites, this.regions, width, height));
     const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
-    const node = ({ kind }, at) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
-      style="left:${nodes[at].x}px;top:${nodes[at].y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
+    const node = ({ kind }, at, area) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
+      style="left:${nodes[at].x - area.x}px;top:${nodes[at].y - area.y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
       <path class="outline" d="${SHAPES[kind]}"/><path class="gauge" pathLength="${DOUBT}" d="${SHAPES[kind]}"/>
       <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b> <i></i><span></span></button>`;
+    // The browser skips a whole zone when none of its nodes has changed.
+    const group = (area) => `<div class="sites" style="${box(area)}">${area.tiers.flat().map((at) => node(sites[at], at, area)).join("")}</div>`;
     this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
     this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;
     this.root.innerHTML = `
@@ -114,9 +117,10 @@ export class Picture {
       ${zones.map((zone) => `<div class="zone" style="${box(zone)}"><button data-pick="z${zone.id}"></button></div>`).join("")}
       <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/></svg>
       <svg class="routes" aria-hidden="true"><path/></svg>
-      ${sites.map(node).join("")}`;
+      ${zones.map(group).join("")}`;
     const all = (selector) => [...this.root.querySelectorAll(selector)];
-    [this.sites, this.zones, this.bands] = [all(".site"), all(".zone"), all(".region")];
+    this.sites = all(".site").sort((a, b) => a.dataset.pick.slice(1) - b.dataset.pick.slice(1));
+    [this.zones, this.bands] = [all(".zone"), all(".region")];
     [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".routes path"), new Map()];
     if (focused) this.element(focused)?.focus();
   }
@@ -136,19 +140,22 @@ export class Picture {
     return this.root.querySelector(`[data-pick="${name}"]:not(.spare-copy)`);
   }
 
-  draw(frame, selected) {
-    frame.nodes.forEach((node, at) => this.drawNode(frame, node, at + 1, selected));
+  draw(frame, selected, playing) {
+    const chosen = selected?.[0] === "n" && Number(selected.slice(1));
+    frame.nodes.forEach((node, at) => this.drawNode(frame, node, at + 1, chosen === at + 1));
     this.drawAreas(selected);
-    this.drawLinks(frame, selected);
+    this.drawLinks(frame, selected, playing);
     this.drawAgents(frame, selected);
   }
 
-  drawNode(frame, { status, power, phi, lease }, id, selected) {
+  drawNode(frame, { status, power, phi, lease }, id, chosen) {
     const element = this.sites[id - 1];
-    const level = status === "up" ? Math.min(DOUBT, phi?.[1] ?? 0) : 0;
-    const [first, second] = frame.leaders.map((leader) => leader === id);
-    const chosen = selected === `n${id}`;
-    ifChanged(element, `${status}${power}${level}${lease > 0}${first}${second}${chosen}`, () => {
+    // A small gauge fills in quarters.
+    const grain = this.plan.roomy ? 1 : DOUBT / 4;
+    const level = status === "up" && phi ? Math.min(DOUBT, phi[1] - (phi[1] % grain)) : 0;
+    const [first, second] = [frame.leaders[0] === id, frame.leaders[1] === id];
+    const isPlain = status === "up" && power === "on" && level === 0 && lease > 0 && !first && !second && !chosen;
+    ifChanged(element, isPlain || `${status}${power}${level}${lease > 0}${first}${second}${chosen}`, () => {
       const { kind, zone } = this.layout.sites[id - 1];
       const words = nodeWords({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
       const [, gauge, over] = element.firstElementChild.children;
@@ -157,7 +164,8 @@ export class Picture {
       element.setAttribute("aria-pressed", chosen);
       element.setAttribute("aria-label", `Node ${name.textContent} ${words}, in z${zone}`);
       gauge.style.strokeDasharray = `${level} ${DOUBT}`;
-      over.setAttribute("d", { on: first ? "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z" : "", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" }[power]);
+      const mark = MARKS[power === "on" && first ? "crown" : power];
+      ifChanged(over, mark, () => over.setAttribute("d", mark));
       label.textContent = power === "on" ? words : `n${id} ${words}`;
     });
   }
@@ -174,10 +182,13 @@ export class Picture {
     this.bands.forEach((band, at) => draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut)));
   }
 
-  drawLinks(frame, selected) {
+  /** While a large cluster plays, its links are drawn anew every two seconds at most. */
+  drawLinks(frame, selected, playing) {
     const { sites, links, cuts } = this.layout;
     const path = (pairs) => pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
-    ifChanged(this.wires[0], `${this.version}${selected}`, () => {
+    const period = playing && !this.plan.roomy ? Math.floor(frame.time / 2000) : frame.time;
+    if (!playing || period !== this.period) [this.period, this.wired] = [period, this.version];
+    ifChanged(this.wires[0], `${this.wired} ${cuts} ${selected}`, () => {
       const pairs = [...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values()];
       const isSevered = ([a, b]) => cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
       const whole = pairs.filter((pair) => !isSevered(pair));
@@ -204,10 +215,11 @@ export class Picture {
         const element = this.chips.get(key) ?? this.addChip(key, agent.id, main);
         gone.delete(key);
         const { x, y, width } = this.slot(node, index, everywhere.filter((other) => other === node).length);
-        const words = roleWords(agent, role);
+        const terse = width < this.plan.chip.height * 3.1;
+        const words = roleWords(agent, role, terse);
         ifChanged(element, `${x} ${y} ${width} ${words}${selected === name}`, () => {
           Object.assign(element.style, { translate: `${x}px ${y}px`, width: `${width}px` });
-          Object.assign(element.dataset, { role, node, terse: width < this.plan.chip.height * 3.1, waits: role === "holder" && agent.writes === "waiting" });
+          Object.assign(element.dataset, { role, node, terse, waits: role === "holder" && agent.writes === "waiting" });
           element.setAttribute("aria-pressed", selected === name);
           element.setAttribute("aria-label", `Agent ${name} ${words}${node ? `, on n${node}` : ""}`);
           element.lastChild.textContent = words;

@@ -11,10 +11,11 @@ const SIZES = [6, 12, 24, 48, 100, 200];
 const SLOW_MOTION = 1 / 32;
 /** A frame that seeks simulates for this long. A frame that plays counts no more real time than this. */
 const SLICE_MS = 40;
-/** A frame that plays simulates for this long. After a burst of events the next frames catch up, within the lag. */
-const PLAY_MS = 3;
-const MAX_LAG_MS = 500;
-const MAX_ENTRIES = 200;
+/** A frame that plays simulates for this long and draws. While the run lags, every second frame only simulates. */
+const PLAY_MS = 2.2;
+const CATCH_UP_MS = 4.5;
+const MAX_LAG_MS = 1000;
+const MAX_ENTRIES = 120;
 /** The live region speaks at most this often. */
 const ALOUD_MS = 2000;
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
@@ -64,6 +65,7 @@ function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}
   const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
   Object.assign(state, { run, setup, goal, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
   if (!keep) Object.assign(state, { selected: null, undo: [] });
+  backlog = [];
   $("entries").replaceChildren();
   $("marks").replaceChildren();
   $("seed").value = setup.seed;
@@ -151,7 +153,9 @@ async function follow(fragment) {
 // Frames
 
 const written = new WeakMap();
-let [requested, lastFrame, lastAloud, notice, unspoken] = [false, 0, 0, null, null];
+let [requested, hasDrawn, lastFrame, lastAloud, notice, unspoken] = [false, false, 0, 0, null, null];
+/** The entries of the log that are not shown yet. */
+let backlog = [];
 
 /** Replaces an element's content if it differs. The focus goes to the control at the same place, or to the last. */
 function write(element, content) {
@@ -178,10 +182,11 @@ function onFrame(now) {
   const slow = $("slow").control.checked && state.frame?.hurried;
   const speed = Math.min(Number($("speed").value), slow ? SLOW_MOTION : Infinity);
   requested = false;
+  const catchesUp = hasDrawn && state.clock - state.run.now() > 1;
   if (state.goal !== null) hurry();
-  else if (state.playing) play(speed, now - lastFrame);
-  lastFrame = now;
-  draw(now, slow && state.playing);
+  else if (state.playing) play(speed, now - lastFrame, catchesUp ? CATCH_UP_MS : PLAY_MS);
+  [lastFrame, hasDrawn] = [now, !(catchesUp && state.playing)];
+  if (hasDrawn) draw(now, slow && state.playing);
   if (state.playing || state.goal !== null) redraw();
 }
 
@@ -200,10 +205,10 @@ function hurry() {
   state.clock = state.run.now();
 }
 
-function play(speed, elapsed) {
+function play(speed, elapsed, budget) {
   const ms = Math.min(elapsed, SLICE_MS) * speed;
   state.clock = Math.min(state.clock + ms, barrier(), state.run.now() + MAX_LAG_MS);
-  if (!runUntil(state.clock, PLAY_MS * Math.max(1, speed)) || state.run.now() >= barrier()) state.playing = false;
+  if (!runUntil(state.clock, budget * Math.max(1, speed)) || state.run.now() >= barrier()) state.playing = false;
 }
 
 function draw(now, slow) {
@@ -212,14 +217,15 @@ function draw(now, slow) {
   if (frame.layout) {
     state.layout = frame.layout;
     picture.layOut(frame.layout, state.setup.regions);
-    $("topology").value = frame.layout.topology;
-    const count = frame.nodes.length;
-    write($("size"), html`${[...new Set([...SIZES, count])].sort((a, b) => a - b).map((size) => html`<option>${size}</option>`)}`);
-    $("size").value = count;
+  }
+  if (frame.nodes.length !== before?.nodes.length) {
+    const sizes = [...new Set([...SIZES, frame.nodes.length])].sort((a, b) => a - b);
+    write($("size"), html`${sizes.map((size) => html`<option>${size}</option>`)}`);
+    [$("size").value, $("topology").value] = [frame.nodes.length, state.layout.topology];
   }
   const answered = before?.answers[state.page] === null && frame.answers[state.page] !== null;
   if (answered && state.goal === null) state.playing = false;
-  picture.draw(frame, state.selected);
+  picture.draw(frame, state.selected, state.playing);
   write($("invariants"), panels.invariants(frame));
   write($("procedure"), panels.procedure(state));
   write($("lesson"), panels.guide(state, rules));
@@ -234,11 +240,14 @@ function draw(now, slow) {
 }
 
 function drawLog(log, now) {
+  // Text is slow to lay out, so a playing run shows one new entry in a frame.
+  backlog = [...backlog, ...log].slice(-MAX_ENTRIES);
+  const shown = backlog.splice(0, state.playing && state.goal === null ? 1 : MAX_ENTRIES);
+  if (shown.length > 0) $("entries").insertAdjacentHTML("afterbegin", html`${shown.reverse().map(panels.entry)}`);
+  while ($("entries").childElementCount > MAX_ENTRIES) $("entries").lastElementChild.remove();
   if (log.length > 0) {
-    $("entries").insertAdjacentHTML("afterbegin", html`${log.slice(-MAX_ENTRIES).reverse().map(panels.entry)}`);
-    while ($("entries").childElementCount > MAX_ENTRIES) $("entries").lastElementChild.remove();
     const times = new Set(log.filter(({ kind }) => kind === "action").map(({ time }) => time));
-    $("marks").insertAdjacentHTML("beforeend", html`${[...times].map((time) => html`<i style="--at:${time}"></i>`)}`);
+    if (times.size > 0) $("marks").insertAdjacentHTML("beforeend", html`${[...times].map((time) => html`<i style="--at:${time}"></i>`)}`);
     const refusal = log.findLast(({ kind }) => kind === "refusal");
     if (refusal && state.goal === null) tell(refusal.text);
     unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
@@ -253,7 +262,8 @@ function drawTransport({ time, end, over }, slow) {
     Object.assign($("seek"), { min: start, max: span });
     $("marks").style.cssText = `--from:${start};--span:${span - start}`;
   }
-  if (!$("seek").matches(":active")) $("seek").value = state.goal ?? time;
+  const place = Math.round((state.goal ?? time) / 100) * 100;
+  if ($("seek").valueAsNumber !== place && !$("seek").matches(":active")) $("seek").value = place;
   $("clock").textContent = panels.seconds(time);
   const pace = state.goal !== null ? "computing" : over ? "ended" : slow ? "slow motion" : state.playing ? "playing" : "paused";
   if ($("map").dataset.pace !== pace) $("map").dataset.pace = $("pace").textContent = pace;
