@@ -308,6 +308,7 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Refute(node, _)
             | Command::Report(node, ..)
             | Command::Resign(node, _)
+            | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
             Command::Suspect(_) | Command::Confirm(..) => votes,
             Command::Join(_)
@@ -315,6 +316,7 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Migrate { .. }
             | Command::Abort(..)
             | Command::Quarantine(_)
+            | Command::Mirror(_)
             | Command::End(_)
             | Command::Leave(_) => false,
         }),
