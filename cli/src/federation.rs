@@ -194,7 +194,8 @@ fn time_line(report: &Report) -> String {
     let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
     let regions = (1..).zip(&report.regions).map(|(number, lines)| (format!("region {number}  "), lines));
     let levels: Vec<_> = [own].into_iter().chain(regions).collect();
-    let mut lines: Vec<_> = levels.iter().flat_map(|(level, lines)| lines.iter().map(move |line| (level, line))).collect();
+    let mut lines: Vec<_> =
+        levels.iter().flat_map(|(level, lines)| lines.iter().map(move |line| (level, line))).collect();
     lines.sort_by_key(|(_, (time, _))| *time);
     for (level, (time, line)) in lines {
         let indent = format!("\n{}", " ".repeat(21 + level.len()));

@@ -1,5 +1,8 @@
 //! Which scenarios come with the page?
 
+use quorumscope_federation::rules::Rule;
+use quorumscope_federation::sim::named;
+
 /// The name in a link, and the scenario, of each lesson.
 pub const LESSONS: [(&str, &str); 4] = [
     ("declared-dead", include_str!("../lessons/declared-dead.toml")),
@@ -26,6 +29,11 @@ pub fn sandbox(nodes: u32) -> String {
         text += &format!("\n[[agent]]\nzone = \"z{}\"\n{replicas}{kind}", agent % zones + 1);
     }
     text
+}
+
+/// The rules whose witness has one cluster. The map cannot show a global group.
+pub fn rules() -> impl Iterator<Item = &'static Rule> {
+    Rule::ALL.iter().filter(|rule| named::witness(**rule).0.regions.is_empty())
 }
 
 /// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.

@@ -320,6 +320,8 @@ impl History {
                 hosted.for_each(|track| track.cause = Some(entry.clone()));
             }
             Decision::Joined(_) | Decision::Reported(..) | Decision::Done(_) | Decision::Upgraded(_) => {}
+            // The map shows one cluster.
+            Decision::Adopted(..) | Decision::Released(_) => {}
         }
     }
 

@@ -1,6 +1,5 @@
 //! The lessons' answers, and what the page says about moves and recoveries.
 
-use quorumscope_federation::rules::Rule;
 use quorumscope_federation::sim::{Options, named};
 
 use super::*;
@@ -119,7 +118,7 @@ fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
 
 #[test]
 fn each_witness_breaks_its_invariant_on_the_map() {
-    for rule in Rule::ALL {
+    for rule in examples::rules() {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
         assert_eq!(map.player.live().violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");

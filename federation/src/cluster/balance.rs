@@ -70,9 +70,13 @@ impl ClusterGroup {
         let holder =
             agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, REST))?;
         let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;
-        let place @ (node, score, _) = self.choose(&self.board, agent, Role::Target)?;
+        let (node, score) = self.state.demand(agent, Role::Target, |demand| self.board.choose(demand))?;
         let gain = score.total().saturating_sub(present.total());
         let steady = waited(self.state.members.get(&node)?.up_at, STEADY);
-        (steady && gain >= LEAST_GAIN && score.copies_in_zone <= present.copies_in_zone).then_some((gain, place))
+        if !steady || gain < LEAST_GAIN || score.copies_in_zone > present.copies_in_zone {
+            return None;
+        }
+        // Only a move that begins pays for its explanation.
+        Some((gain, self.choose(&self.board, agent, Role::Target)?))
     }
 }

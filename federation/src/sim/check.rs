@@ -210,9 +210,11 @@ impl Checker {
         }
         let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
         let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
-        self.require(owns || operation != Operation::Acquire, Invariant::OneOwner, || {
-            format!("{node} acquires {epoch} of {agent}, which the log has not given to it")
-        });
+        self.require(
+            owns || !matches!(operation, Operation::Acquire | Operation::Resume(_)),
+            Invariant::OneOwner,
+            || format!("{node} acquires {epoch} of {agent}, which the log has not given to it"),
+        );
         let model = self.models.entry(agent).or_default();
         let mut state = model.state(model.last()).unwrap_or_default();
         match operation {

@@ -103,7 +103,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
         Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
         Rule::TokenProof => (with([at(2_000, Action::Join { stolen: true })]), Invariant::Invited),
-        Rule::DropLast => (end_during_move(), Invariant::Linearizable),
+        Rule::DropLast => (end_during_load(), Invariant::Linearizable),
         Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
         Rule::DrainFirst => {
             (with([cut(3_000, Traffic::Views, 1_500), at(3_100, Action::Leave(SOURCE))]), Invariant::OneReader)
@@ -170,16 +170,16 @@ fn late_quiesce() -> Script {
     ])
 }
 
-/// The target of a move is slow to reach the data group. The agent ends between its `Acquire` and its load, and it does
-/// not hear of that.
-fn end_during_move() -> Script {
-    let resumed = |after_ms, action| (When::Step(Step::Resume, millis(after_ms), time(5_000)), action);
-    with([
-        delay(2_900, &[5], VOTERS, Traffic::Data, 250, 3_000),
-        at(3_000, Action::Migrate(AGENT, Some(TARGET), Mode::Live)),
-        resumed(0, Action::Disturb(fault(&[5], VOTERS, Traffic::Views, millis(1_500)))),
-        resumed(600, Action::End(AGENT)),
-    ])
+/// The host restarts, and is slow to reach the data group. The agent ends between its `Acquire` and its load, and it
+/// does not hear of that. With one voter in the data group no redirection changes these times.
+fn end_during_load() -> Script {
+    let steps = [
+        at(3_000, Action::Crash(SOURCE, millis(100))),
+        delay(3_000, &[4], VOTERS, Traffic::Data, 250, 2_000),
+        cut(3_250, Traffic::Views, 1_500),
+        at(3_450, Action::End(AGENT)),
+    ];
+    Script { data_voters: vec![NodeId(1)], ..with(steps) }
 }
 
 /// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.

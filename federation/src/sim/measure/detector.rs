@@ -61,7 +61,7 @@ pub struct Point {
     /// The false verdicts in the whole time.
     pub false_verdicts: u64,
     /// The pauses of the watched node that lasted longer than `detection`. Until its end such a pause looks like a
-    /// crash, so no detector of this speed can expect fewer false verdicts.
+    /// crash, so no detector of this speed can expect far fewer false verdicts.
     pub long_pauses: u64,
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_federation::agent::{Change, Fault, Runtime, State};
-use quorumscope_federation::rules::Rule;
 use quorumscope_federation::scenario::MAX_BYTES;
 use quorumscope_map::examples;
 use serde::Serialize;
@@ -50,7 +49,7 @@ fn json(value: &impl Serialize) -> String {
 /// `[lessons, rules, bytes]`: pairs of name and scenario, pairs of name and sentence, and the longest scenario.
 #[wasm_bindgen]
 pub fn catalogue() -> String {
-    let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).collect();
+    let rules: Vec<_> = examples::rules().map(|rule| (rule.name(), rule.sentence())).collect();
     json(&(examples::LESSONS, rules, MAX_BYTES))
 }
 
