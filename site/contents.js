@@ -21,7 +21,16 @@ const sections = {
   "Learn and teach": [...named("index", "teaching", "picture", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
   "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
-  "Run a cluster": named("operating", "agents", "node-configuration", "rest", "monitoring", "storage", "node-performance"),
+  "Run a cluster": named(
+    "operating",
+    "agents",
+    "shards",
+    "node-configuration",
+    "rest",
+    "monitoring",
+    "storage",
+    "node-performance",
+  ),
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
   Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "map", "traps"),
   Reference: [
