@@ -207,6 +207,11 @@ impl AgentCopy {
         reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
     }
 
+    /// Whether an answer of the data group has reached its memory.
+    fn has_begun(&self) -> bool {
+        self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
+    }
+
     fn serves(&self) -> bool {
         let progress = &self.progress;
         progress.acquired && progress.loaded && !progress.fenced && !progress.moving.quiesced
@@ -228,7 +233,9 @@ impl AgentCopy {
                     }
                     self.load(cx);
                 }
-                Role::Standby if cx.now >= self.progress.next_load => self.load(cx),
+                Role::Standby if cx.now >= self.progress.next_load && (self.has_begun() || cx.link.may_start()) => {
+                    self.load(cx)
+                }
                 Role::Target | Role::Standby | Role::Leaving => {}
             }
         }
@@ -245,10 +252,10 @@ impl AgentCopy {
         // Until the epoch is acquired the old host can still write, and a load would miss that.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
             let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
-            if let Some(memory) = begun {
-                self.command(Operation::Resume(memory.next_load(self.assignment.agent)), Awaited::Acquire, cx);
-            } else if cx.link.may_start() {
-                self.command(Operation::Acquire, Awaited::Acquire, cx);
+            let operation =
+                begun.map_or(Operation::Acquire, |it| Operation::Resume(it.next_load(self.assignment.agent)));
+            if cx.link.may_start() {
+                self.command(operation, Awaited::Acquire, cx);
             }
         } else if !self.progress.loaded {
             self.load(cx);

@@ -17,8 +17,9 @@ use crate::types::{AgentId, encode};
 
 /// After this long without an answer the question goes to the next voter.
 const RETRY: Span = Span::from_millis(300);
-/// A node starts at most this many agents between two ticks. Thousands at once would delay every lease and record.
-const STARTS_PER_TICK: usize = 256;
+/// While this many questions about histories are open, a node starts only one agent a tick. It repeats at most as many
+/// in one tick. Otherwise a slow data group would get thousands of questions again and again, and never catch up.
+const WINDOW: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
@@ -95,7 +96,7 @@ impl Voters {
 pub(super) struct Link {
     start: Incarnation,
     asked: u64,
-    /// The agents that have started since the last tick.
+    /// The agents that may start before the next tick.
     starts: usize,
     /// Its own two groups, then those of the other level: a host's global groups, or a gateway's region.
     groups: [Voters; 4],
@@ -107,7 +108,7 @@ impl Link {
     pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
         let [cluster, data] = voters;
         let groups = [cluster, data, Vec::new(), Vec::new()].map(Voters::of);
-        Self { start, asked: 0, starts: 0, groups, open: BTreeMap::new() }
+        Self { start, asked: 0, starts: WINDOW, groups, open: BTreeMap::new() }
     }
 
     /// Names the voters of the other level's cluster group and data group.
@@ -139,13 +140,17 @@ impl Link {
 
     /// Counts the start of an agent. If it is one too many, the agent tries again at the next tick.
     pub(super) fn may_start(&mut self) -> bool {
-        self.starts += 1;
-        self.starts <= STARTS_PER_TICK
+        self.starts.checked_sub(1).map(|left| self.starts = left).is_some()
     }
 
     pub(super) fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
-        self.starts = 0;
+        let is_history = |topic: &Topic| matches!(topic, Topic::History(_));
+        self.starts = WINDOW.saturating_sub(self.open.keys().filter(|topic| is_history(topic)).count()).max(1);
+        let mut repeats = 0..WINDOW;
         for (topic, question) in self.open.iter_mut().filter(|(_, question)| now >= question.retry) {
+            if is_history(topic) && repeats.next().is_none() {
+                continue;
+            }
             let voters = &mut self.groups[topic.group().1];
             if voters.guess == question.to {
                 let next = voters.all.iter().skip_while(|voter| **voter != question.to).nth(1);
@@ -193,5 +198,19 @@ impl Link {
         let to = self.groups[place].guess;
         out.push(Effect::Ask(to, ask.clone()));
         self.open.insert(topic, Question { ask, first_sent: now, to, retry: now + RETRY, redirected: false });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_data_group_gets_a_bounded_number_of_questions_in_each_tick() {
+        let (mut link, mut out) = (Link::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
+        (0..1_000).for_each(|agent| link.read(Mono(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
+        link.read(Mono(0), Topic::Reach, &(), &mut Vec::new());
+        link.tick(Mono(0) + RETRY, &mut out);
+        assert_eq!((out.len(), link.may_start(), link.may_start()), (WINDOW + 1, true, false));
     }
 }

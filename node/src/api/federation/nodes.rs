@@ -1,13 +1,14 @@
 //! The status of a federation, and how nodes join and leave it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{Command, Health, Refusal};
+use quorumscope_federation::cluster::{Command, Health, Refusal, Role};
 use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
-use quorumscope_federation::types::Kind;
+use quorumscope_federation::types::{Kind, Resources};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -52,6 +53,19 @@ impl Api {
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
         let id = format!("{:016x}", self.config.cluster.id);
         let status = self.look(move |life, cluster| {
+            // For each node: its agents, its copies, and what they reserve.
+            let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
+            let (mut agents, mut pending) = (0, 0);
+            for agent in cluster.agents.values() {
+                agents += u32::from(!agent.ended);
+                pending += u32::from(!agent.ended && agent.holder().is_none());
+                for (node, copy) in &agent.copies {
+                    let (held, copies, used) = loads.entry(*node).or_default();
+                    (*held, *copies) = (*held + u32::from(copy.role == Role::Holder), *copies + 1);
+                    used.cpu_milli = used.cpu_milli.saturating_add(agent.spec.need.cpu_milli);
+                    used.memory_mib = used.memory_mib.saturating_add(agent.spec.need.memory_mib);
+                }
+            }
             let nodes = cluster.roster.members().iter().map(|(node, admission)| {
                 let profile = admission.applicant.profile;
                 let health = match cluster.members.get(node).map(|member| member.health) {
@@ -62,32 +76,30 @@ impl Api {
                     Some(Health::Suspect(..)) => "suspect",
                     Some(Health::Down) | None => "down",
                 };
-                let copies = || cluster.hosted(*node).filter_map(|agent| cluster.agents.get(&agent));
-                let free = copies().fold(profile.capacity, |free, agent| free.less(agent.spec.need));
+                let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
                 json!({
                     "node": node.to_string(),
                     "zone": zones.iter().find(|name| federation::zone(name) == profile.zone),
                     "votes": profile.kind == Kind::Voter,
                     "health": health,
                     "api": peers.api_of(*node),
-                    "agents": copies().filter(|agent| agent.holder() == Some(*node)).count(),
-                    "copies": copies().count(),
+                    "agents": held,
+                    "copies": copies,
                     "capacity": profile.capacity,
-                    "free": free,
+                    "free": profile.capacity.less(used),
                 })
             });
             let leader = |group| life.leader(group).map(|leader| leader.to_string());
             let leaders: Map<_, _> =
                 GROUPS.iter().map(|(group, name)| ((*name).into(), leader(*group).into())).collect();
-            let living = || cluster.agents.values().filter(|agent| !agent.ended);
             Ok(json!({
                 "node": own.to_string(),
                 "cluster": id,
                 "applied": cluster.index,
                 "leaders": Value::Object(leaders),
                 "nodes": nodes.collect::<Vec<_>>(),
-                "agents": living().count(),
-                "pending": living().filter(|agent| agent.holder().is_none()).count(),
+                "agents": agents,
+                "pending": pending,
             }))
         });
         Ok(body::json(&status.await?))
