@@ -68,10 +68,10 @@ struct Run {
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
     kills: Option<usize>,
     /// Run this seed of `explore --regions`
-    #[arg(long, conflicts_with_all = ["script", "kills"])]
+    #[arg(long, conflicts_with_all = ["script", "kills", "shards"])]
     regions: bool,
     /// Run this seed of `explore --shards`
-    #[arg(long, conflicts_with_all = ["script", "kills", "regions"])]
+    #[arg(long, conflicts_with_all = ["script", "kills"])]
     shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
@@ -93,10 +93,10 @@ struct Explore {
     #[arg(long)]
     migration: bool,
     /// Run three or four regions under a global group
-    #[arg(long, conflicts_with = "migration")]
+    #[arg(long, conflicts_with_all = ["migration", "shards"])]
     regions: bool,
     /// Check sharded keys, with ranges that split and move
-    #[arg(long, conflicts_with_all = ["migration", "regions"])]
+    #[arg(long, conflicts_with = "migration")]
     shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
