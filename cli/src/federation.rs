@@ -1,26 +1,34 @@
 //! `quorumscope federation`: simulates agents that survive their machines.
 
+mod shards;
+
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::Read as _;
 use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::scenario::{self, Player, Scenario};
+use quorumscope_federation::shard;
 use quorumscope_federation::sim::measure::detector::{self, Method};
 use quorumscope_federation::sim::measure::{scheduler, topology};
-use quorumscope_federation::sim::{self, Coverage, Options, Script, draw, named};
+use quorumscope_federation::sim::{self, Coverage, Options, Report, Script, draw, named};
 use quorumscope_federation::topology::Topology;
 
 use crate::failure::Failure;
 use crate::number::whole;
 use crate::report::{exit_code, print};
+use shards::Switch;
 
-/// Simulate agents that survive their machines
+/// Simulate a federation of agents, or show and change the nodes of a running one
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -40,12 +48,17 @@ enum Command {
         /// What to measure
         #[arg(value_enum)]
         what: Measurement,
+        /// Draw the scheduler's times into this SVG file
+        #[arg(long, value_name = "FILE")]
+        picture: Option<PathBuf>,
     },
+    #[command(flatten)]
+    Members(crate::native::members::Command),
 }
 
 #[derive(Debug, clap::Args)]
 struct Run {
-    /// host-lost, zone-lost, live-move, target-lost, or a rule's name for its witness [default: heavy faults]
+    /// A scenario FILE.toml, an example such as host-lost, or a rule for its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
@@ -54,9 +67,15 @@ struct Run {
     /// Run this case of `explore --migration`
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
     kills: Option<usize>,
+    /// Run this seed of `explore --regions`
+    #[arg(long, conflicts_with_all = ["script", "kills", "shards"])]
+    regions: bool,
+    /// Run this seed of `explore --shards`
+    #[arg(long, conflicts_with_all = ["script", "kills"])]
+    shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
-    without: Vec<Rule>,
+    without: Vec<Switch>,
     /// First drop the steps that a failure does not need
     #[arg(long)]
     shrink: bool,
@@ -73,9 +92,15 @@ struct Explore {
     /// For each seed, kill either end of a move at each step and both at each pair of steps: 48 cases
     #[arg(long)]
     migration: bool,
+    /// Run three or four regions under a global group
+    #[arg(long, conflicts_with_all = ["migration", "shards"])]
+    regions: bool,
+    /// Check sharded keys, with ranges that split and move
+    #[arg(long, conflicts_with = "migration")]
+    shards: bool,
     /// Switch a rule off
     #[arg(long, value_name = "RULE")]
-    without: Vec<Rule>,
+    without: Vec<Switch>,
     /// The number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
@@ -96,35 +121,50 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
         Command::Run(run) => return tell(run),
         Command::Explore(explore) => return sweep(explore),
+        Command::Members(command) => return crate::native::members::run(command),
         Command::Rules => {
-            Rule::ALL.iter().try_for_each(|rule| print(&format!("{:<21} {}\n", rule.name(), rule.sentence())))
+            let of_shards = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence()));
+            let mut rules = Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).chain(of_shards);
+            rules.try_for_each(|(name, sentence)| print(&format!("{name:<21} {sentence}\n")))
         }
-        Command::Measure { what: Measurement::Detector } => measure_detector(),
-        Command::Measure { what: Measurement::Scheduler } => measure_scheduler(),
-        Command::Measure { what: Measurement::Topology } => measure_topology(),
+        Command::Measure { what: Measurement::Scheduler, picture } => measure_scheduler(picture.as_deref()),
+        Command::Measure { picture: Some(_), .. } => {
+            Err(Failure::input("only `measure scheduler` draws a picture: leave out --picture"))
+        }
+        Command::Measure { what: Measurement::Detector, .. } => measure_detector(),
+        Command::Measure { what: Measurement::Topology, .. } => measure_topology(),
     }?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn options(without: &[Rule]) -> Options {
-    Options { rules: without.iter().copied().fold(Rules::default(), Rules::without), ..Options::default() }
+fn options(without: &[Switch]) -> Options {
+    let rules = without.iter().filter_map(Switch::of_agents).fold(Rules::default(), Rules::without);
+    Options { rules, ..Options::default() }
 }
 
-/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults.
-fn drawn(seed: u64, case: Option<usize>) -> Script {
+/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults in one cluster or in regions.
+fn drawn(seed: u64, case: Option<usize>, regions: bool) -> Script {
     match case.and_then(|case| draw::kills().nth(case - 1)) {
         Some(kills) => draw::migration(seed, kills),
+        None if regions => draw::regions(seed),
         None => draw::heavy(seed),
     }
 }
 
 fn tell(run: &Run) -> Result<ExitCode, Failure> {
+    if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
+        return tell_file(Path::new(file), run);
+    }
+    if let Some(script) = shards::script(run) {
+        return shards::tell(script, run.shrink);
+    }
     let mut script = match &run.script {
-        None => drawn(run.seed.unwrap_or(1), run.kills),
+        None => drawn(run.seed.unwrap_or(1), run.kills, run.regions),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
-                "there is no script \"{name}\": name a rule, or one of {}",
-                named::EXAMPLES.join(", ")
+                "there is no script \"{name}\": name a rule, or one of {}, {}",
+                named::EXAMPLES.join(", "),
+                shard::sim::EXAMPLE
             ))
         })?,
     };
@@ -134,18 +174,59 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     }
     let report =
         sim::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
-    let seconds = |time: Time| format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000);
+    print(&time_line(&report))?;
+    Ok(exit_code(report.violation.is_some(), false))
+}
+
+fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
+    if run.shrink {
+        return Err(Failure::input("--shrink does not take a file, because its expectations need all steps"));
+    }
     let mut text = String::new();
-    for (time, line) in &report.lines {
-        let _ = writeln!(text, "{}  {}", seconds(*time), line.to_string().replace('\n', &format!("\n{:21}", "")));
+    let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
+    read.map_err(|error| Failure::reading(path, &error))?;
+    let mut scenario = Scenario::read(&text).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
+    scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
+    scenario.without.extend(run.without.iter().filter_map(Switch::of_agents));
+    let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
+    player.run_until(player.scenario().end);
+    let (mut text, mut failed) = (String::new(), false);
+    for (expectation, outcome) in player.expectations() {
+        failed |= outcome.is_none();
+        let _ = writeln!(text, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
+    }
+    for (number, question) in player.scenario().questions.iter().enumerate() {
+        let answer = player.answer(number).and_then(|(choice, _)| question.choices.get(choice));
+        let _ =
+            writeln!(text, "{:<9}  {} {}", "question", question.ask, answer.map_or("No choice came true", |it| &it.0));
+    }
+    let report = player.report();
+    print(&(time_line(&report) + &text))?;
+    Ok(exit_code(failed || report.violation.is_some(), false))
+}
+
+fn seconds(time: Time) -> String {
+    format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000)
+}
+
+fn time_line(report: &Report) -> String {
+    let mut text = String::new();
+    let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
+    let regions = (1..).zip(&report.regions).map(|(number, lines)| (format!("region {number}  "), lines));
+    let levels: Vec<_> = [own].into_iter().chain(regions).collect();
+    let mut lines: Vec<_> =
+        levels.iter().flat_map(|(level, lines)| lines.iter().map(move |line| (level, line))).collect();
+    lines.sort_by_key(|(_, (time, _))| *time);
+    for (level, (time, line)) in lines {
+        let indent = format!("\n{}", " ".repeat(21 + level.len()));
+        let _ = writeln!(text, "{}  {level}{}", seconds(*time), line.to_string().replace('\n', &indent));
     }
     let Coverage { answers, records, .. } = report.coverage;
     let _ = match &report.violation {
         Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
         None => writeln!(text, "{}  all invariants hold: {answers} answers, {records} records", seconds(report.ended)),
     };
-    print(&text)?;
-    Ok(exit_code(report.violation.is_some(), false))
+    text
 }
 
 fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
@@ -153,18 +234,24 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
     let nth = |run: u64| (explore.first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
     let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(explore.seeds * cases), Instant::now());
     let options = options(&explore.without);
+    let check = |(seed, case)| {
+        if explore.shards {
+            return shards::explore(explore, seed);
+        }
+        let report = sim::run(&drawn(seed, case, explore.regions), &options);
+        (report.coverage.counters(), report.violation.map(|violation| violation.to_string()))
+    };
     // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.
     let work = || {
-        let mut coverage = Coverage::default();
+        let mut coverage = Vec::new();
         loop {
             let run = next.fetch_add(1, Ordering::Relaxed);
             if run >= end.load(Ordering::Relaxed) {
                 return (coverage, None);
             }
-            let (seed, case) = nth(run);
-            let report = sim::run(&drawn(seed, case), &options);
-            coverage.add(&report.coverage);
-            if let Some(violation) = report.violation {
+            let (counters, violation) = check(nth(run));
+            coverage = sum(coverage, counters);
+            if let Some(violation) = violation {
                 end.fetch_min(run, Ordering::Relaxed);
                 return (coverage, Some((run, violation)));
             }
@@ -182,50 +269,70 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         let (seed, case) = nth(*run);
         let mut replay = format!("quorumscope federation run --seed {seed}");
         replay.extend(case.map(|case| format!(" --kills {case}")));
-        replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
+        replay.extend(explore.regions.then_some(" --regions"));
+        replay.extend(explore.shards.then_some(" --shards"));
+        replay.extend(explore.without.iter().map(|rule| format!(" --without {}", rule.name())));
         print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
         return Ok(exit_code(true, false));
     }
-    let mut coverage = Coverage::default();
-    results.iter().for_each(|(part, _)| coverage.add(part));
+    let coverage = results.into_iter().map(|(part, _)| part).fold(Vec::new(), sum);
     let mut text =
         format!("all invariants hold in {} runs ({:.1} s)\n", explore.seeds * cases, started.elapsed().as_secs_f64());
-    text.extend(coverage.counters().iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
+    text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
     print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 
+/// Adds two lists of the same counters. Either may be empty.
+fn sum(mut total: Vec<(String, u64)>, part: Vec<(String, u64)>) -> Vec<(String, u64)> {
+    total.iter_mut().zip(&part).for_each(|((_, total), (_, count))| *total += count);
+    if total.is_empty() { part } else { total }
+}
+
 fn measure_detector() -> Result<(), Failure> {
     const HOURS: u64 = 48;
-    print(&format!("{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour\n", "method"))?;
+    print(&format!(
+        "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour\n",
+        "method"
+    ))?;
     for (method, name) in Method::ALL {
         for pause_ms in [0, 250, 500, 750, 1_000, 1_500, 2_000] {
             let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
             let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-            let hourly = wrong as f64 / HOURS as f64;
-            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}\n"))?;
+            let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
+            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
         }
     }
     Ok(())
 }
 
-fn measure_scheduler() -> Result<(), Failure> {
-    print("nodes  agents  placed  scheduler alone  in the state machine  (the fastest of 9 runs)\n")?;
+fn measure_scheduler(picture: Option<&Path>) -> Result<(), Failure> {
+    const RUNS: usize = 21;
+    print(&format!(
+        "nodes  agents  placed  scheduler alone  in the state machine  slowest  (medians of {RUNS} runs)\n"
+    ))?;
+    let mut rows = Vec::new();
     for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
-        let (load, mut placed) = (scheduler::Load::new(nodes, 10 * nodes), usize::MAX);
-        let mut fastest_ms = |place: fn(&mut scheduler::Load) -> usize| {
-            let timed = |_| {
+        let (agents, mut placed) = (10 * nodes, usize::MAX);
+        let load = scheduler::Load::new(nodes, agents);
+        let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
+            let mut times = [(); RUNS].map(|()| {
                 let mut load = load.clone();
                 let started = Instant::now();
                 placed = placed.min(place(&mut load));
-                started.elapsed()
-            };
-            (0..9).map(timed).min().unwrap_or(Duration::ZERO).as_secs_f64() * 1e3
+                started.elapsed().as_secs_f64() * 1e3
+            });
+            times.sort_by(f64::total_cmp);
+            times
         };
-        let (alone, applied) = (fastest_ms(|load| load.schedule()), fastest_ms(scheduler::Load::spawn));
-        print(&format!("{nodes:>5}{:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms\n", 10 * nodes))?;
+        let (alone, all) = (sorted_ms(|load| load.schedule())[RUNS / 2], sorted_ms(scheduler::Load::spawn));
+        let (applied, slowest) = (all[RUNS / 2], all[RUNS - 1]);
+        print(&format!("{nodes:>5}{agents:>8}{placed:>8}{alone:>14.1} ms{applied:>19.1} ms{slowest:>6.0} ms\n"))?;
+        rows.push((agents, [applied, alone]));
     }
-    Ok(())
+    picture.map_or(Ok(()), |path| {
+        std::fs::write(path, scheduler::picture(&rows)).map_err(|error| Failure::writing(path, &error))
+    })
 }
 
 fn measure_topology() -> Result<(), Failure> {

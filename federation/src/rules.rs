@@ -39,6 +39,7 @@ macro_rules! rules {
         }
     };
 }
+pub(crate) use rules;
 
 rules! {
     /// A silence that raised a doubt is learnt as the longest silence that raises none.
@@ -81,6 +82,36 @@ rules! {
     FreeLast = "free-last", Safety;
     /// A joining node proves that it holds the token's secret.
     TokenProof = "token-proof", Safety;
+    /// The data group drops an ended agent only after its copies are gone.
+    DropLast = "drop-last", Safety;
+    /// The data group refuses every epoch of an agent that it has dropped.
+    EndForGood = "end-for-good", Safety;
+    /// A node leaves only after its agents have moved away.
+    DrainFirst = "drain-first", Safety;
+    /// A host that cannot reach the data group gives up its agents.
+    NoDataResigns = "no-data-resigns", Liveness;
+    /// A host gives up its agents only if another node reaches the data group.
+    AskBeforeResign = "ask-before-resign", Liveness;
+    /// The data group refuses a request that may have run in an expired session.
+    ExpireSafely = "expire-safely", Safety;
+    /// The data group refuses the commands of a node in quarantine.
+    BanInData = "ban-in-data", Safety;
+    /// An agent moves by choice only to a node that has been up for long, after a rest, and among few others.
+    NoRushBack = "no-rush-back", Liveness;
+    /// The log decides the scheduler's version, and the replica's program does not.
+    SchedulerVersion = "scheduler-version", Safety;
+    /// A verdict starts no agent: only an entry of the log does.
+    DecideByLog = "decide-by-log", Safety;
+    /// A host of a global agent also needs a lease from the global group.
+    RegionLease = "region-lease", Safety;
+    /// A gateway reports that its region has stopped an agent only after the region's log says so.
+    ReleaseFirst = "release-first", Safety;
+    /// A region ignores a list of global agents that is older than its own.
+    MirrorByIndex = "mirror-by-index", Liveness;
+    /// A region stays the holder of its agents when its gateway restarts.
+    RegionOutlivesGateway = "region-outlives-gateway", Safety;
+    /// A region whose cluster group does not answer its gateway becomes suspect.
+    SilentRegionIsSuspect = "silent-region-is-suspect", Liveness;
 }
 
 impl fmt::Display for Rule {
@@ -105,7 +136,7 @@ pub struct NotARule;
 /// Which rules hold. By default all do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    off: u32,
+    off: u64,
 }
 
 impl Rules {

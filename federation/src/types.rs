@@ -4,33 +4,33 @@ use core::fmt;
 use core::hash::{Hash, Hasher as _};
 
 use quorumscope_core::digest::Chain;
-use quorumscope_core::types::{Digest, Incarnation};
+use quorumscope_core::types::{ClientId, Digest, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// The most nodes in a cluster. A placement and a lease each look at all of them.
+/// The most nodes in a cluster. Each renewal of a lease looks at all of them.
 pub const MAX_NODES: usize = 4_096;
 
 macro_rules! number {
-    ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
+    ($(#[$doc:meta])* $name:ident($inner:ty) $(, $prefix:literal)?) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub struct $name(pub $inner);
 
-        impl fmt::Display for $name {
+        $(impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!($prefix, "{}"), self.0)
             }
-        }
+        })?
     };
 }
 
 number!(
     /// An agent, numbered from 1 in the order of birth. A number is never used again.
-    AgentId(u64), "a"
+    AgentId(u64)
 );
 number!(
     /// One process's right to extend an agent's history. The first is 1.
-    Epoch(u64), "epoch "
+    Epoch(u64)
 );
 number!(
     /// The place of a record in an agent's history. The first is 1.
@@ -41,7 +41,68 @@ number!(
     Zone(u32), "z"
 );
 
+number!(
+    /// A version of the scheduler. Each version gives the same answers for good.
+    Version(u32), "version "
+);
+
+impl Version {
+    /// It places copies that are missing. Every cluster begins with it.
+    pub const FIRST: Self = Self(1);
+    /// It also moves agents by choice.
+    pub const BALANCING: Self = Self(2);
+    /// The latest version that this program knows.
+    pub const LATEST: Self = Self::BALANCING;
+}
+
+impl AgentId {
+    /// The global group numbers its agents from here on, so a region's own agents never have their numbers.
+    pub const GLOBAL: Self = Self(1 << 48);
+
+    /// The global agent g1, g2, ….
+    #[must_use]
+    pub const fn global(number: u32) -> Self {
+        Self(Self::GLOBAL.0 + number as u64)
+    }
+
+    /// Whether the global group has spawned it.
+    #[must_use]
+    pub fn is_global(self) -> bool {
+        self >= Self::GLOBAL
+    }
+}
+
+impl fmt::Display for AgentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.checked_sub(Self::GLOBAL.0) {
+            Some(number) => write!(f, "g{number}"),
+            None => write!(f, "a{}", self.0),
+        }
+    }
+}
+
+impl fmt::Display for Epoch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.parts() {
+            (Self(0), own) => write!(f, "epoch {own}"),
+            (Self(global), own) => write!(f, "epoch {global}.{own}"),
+        }
+    }
+}
+
 impl Epoch {
+    /// A region that holds this global epoch counts its own epochs from here. They lie below those of the next one.
+    #[must_use]
+    pub fn in_region(self) -> Self {
+        Self(self.0 << 32)
+    }
+
+    /// The global epoch, which is zero for a region's own agent, and the region's count.
+    #[must_use]
+    pub fn parts(self) -> (Self, u32) {
+        (Self(self.0 >> 32), self.0 as u32)
+    }
+
     /// The epoch after this one.
     #[must_use]
     pub fn next(self) -> Self {
@@ -66,10 +127,10 @@ pub struct Life {
     pub deaths: u32,
 }
 
-/// What a node is to the cluster group.
+/// What a node is to the groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// It votes.
+    /// It votes in one group or in both.
     Voter,
     /// It has no vote.
     Observer,
@@ -101,6 +162,15 @@ impl Resources {
             memory_mib: self.memory_mib.saturating_sub(need.memory_mib),
         }
     }
+
+    /// What is there after `need` is given back.
+    #[must_use]
+    pub fn more(self, need: Self) -> Self {
+        Self {
+            cpu_milli: self.cpu_milli.saturating_add(need.cpu_milli),
+            memory_mib: self.memory_mib.saturating_add(need.memory_mib),
+        }
+    }
 }
 
 /// What the scheduler knows about a node's machine.
@@ -112,6 +182,11 @@ pub struct Profile {
     pub kind: Kind,
     /// What it offers to agents.
     pub capacity: Resources,
+}
+
+/// The node that sent a command. The voter that took the command has put it into the entry's client number.
+pub(crate) fn sender(client: ClientId) -> NodeId {
+    NodeId((client.0 >> 20) as u32)
 }
 
 /// A digest that is the same natively and in wasm. It is not cryptographic.

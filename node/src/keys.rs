@@ -17,7 +17,9 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::config::{Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address};
+use crate::config::{
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address,
+};
 use crate::entropy::NoEntropy;
 pub use crate::secret::{KeyFileError, SecretKey, verify};
 use crate::token::{Capability, MAX_TOKEN_BYTES, Operation};
@@ -49,6 +51,10 @@ pub struct Plan {
     pub latency: Option<Duration>,
     /// The [name](crate::backup::name) of the backup from which the cluster begins.
     pub backup: Option<String>,
+    /// What each node offers to agents, if the cluster is a federation.
+    pub agents: Option<Capacity>,
+    /// The number of groups for sharded keys, if the cluster is sharded.
+    pub shards: Option<u16>,
 }
 
 /// Why keys cannot be made or read.
@@ -92,12 +98,25 @@ impl Default for Plan {
     /// Three Raft voters on the loopback address, from port 7100.
     fn default() -> Self {
         let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
-        Self { nodes: 3, observers: 0, zones: Vec::new(), protocol, port: 7100, hosts, latency: None, backup: None }
+        Self {
+            nodes: 3,
+            observers: 0,
+            zones: Vec::new(),
+            protocol,
+            port: 7100,
+            hosts,
+            latency: None,
+            backup: None,
+            agents: None,
+            shards: None,
+        }
     }
 }
 
 impl Plan {
     fn check(&self) -> Result<(), KeysError> {
+        let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
+        crate::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
         let total = usize::from(self.nodes) + usize::from(self.observers);
         let name = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
@@ -110,6 +129,8 @@ impl Plan {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
         } else if self.backup.is_some() && self.protocol.is_byzantine() {
             "only a raft or paxos cluster begins from a backup; change --protocol".into()
+        } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
+            "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
         } else if self.latency.is_some() && self.zones.len() < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
@@ -130,7 +151,15 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     let id = crate::random_seed()?;
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
-    let mut cluster = Cluster { id, name, protocol: plan.protocol, backup: plan.backup.clone(), members: Vec::new() };
+    let mut cluster = Cluster {
+        id,
+        name,
+        protocol: plan.protocol,
+        backup: plan.backup.clone(),
+        agents: plan.agents,
+        shards: plan.shards,
+        members: Vec::new(),
+    };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
     let (mut keys, mut zones) = (Vec::new(), plan.zones.iter().cycle());
     for (number, host) in (1..=plan.nodes + plan.observers).zip(plan.hosts.iter().cycle()) {
@@ -169,6 +198,9 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
+    if cluster.shards.is_some() {
+        return Err(KeysError::Input("a sharded cluster keeps its first nodes; generate a new one".into()));
+    }
     Plan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..Plan::default() }.check()?;
     let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
         let (host, port) = split_address(last.api.rsplit('/').next()?)?;

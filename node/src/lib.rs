@@ -7,6 +7,9 @@
 //! - [`Node`] runs an event loop and a `writer` thread. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
 //! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
 //!   does I/O.
+//! - [`groups`] runs many Raft groups with any state machine in one process.
+//! - [`federation`] is a server that runs agents on three such groups.
+//! - [`shards`] is a server that divides keys among many such groups.
 //! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
 //! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
 //!
@@ -25,7 +28,9 @@ mod daemon;
 mod disk;
 mod entropy;
 mod executor;
+pub mod federation;
 mod gateway;
+pub mod groups;
 mod handle;
 mod hooks;
 mod host;
@@ -38,6 +43,7 @@ pub mod peers;
 mod propose;
 mod protocols;
 mod secret;
+pub mod shards;
 mod signatures;
 mod store;
 pub mod telemetry;

@@ -1,10 +1,13 @@
 //! The commands that set up, run and use native nodes.
 
 mod admin;
+mod agent;
 mod cluster;
 mod keys;
 mod kv;
+pub mod members;
 mod node;
+mod shards;
 
 use std::process::ExitCode;
 
@@ -20,6 +23,8 @@ pub enum Command {
     Cluster(cluster::Arguments),
     Kv(kv::Arguments),
     Admin(admin::Arguments),
+    Agent(agent::Arguments),
+    Shards(shards::Arguments),
 }
 
 /// Runs one of the commands.
@@ -31,6 +36,8 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         Command::Cluster(arguments) => cluster::run(arguments),
         Command::Kv(arguments) => kv::run(arguments),
         Command::Admin(arguments) => admin::run(arguments),
+        Command::Agent(arguments) => agent::run(arguments),
+        Command::Shards(arguments) => shards::run(arguments),
     }
 }
 

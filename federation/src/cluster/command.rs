@@ -3,12 +3,12 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Health, Mode, Move, Role, Spec};
+use super::{Health, Mirror, Mode, Move, Role, Spec};
 use crate::detector::Verdict;
-use crate::join::{Application, JoinRefusal};
+use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Life};
+use crate::types::{AgentId, Epoch, Life, Resources, Version};
 
 /// A command. It names the state that it is about, so a late or repeated one does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +42,27 @@ pub enum Command {
     Abort(AgentId, Epoch),
     /// An operator shuts a node out for good.
     Quarantine(NodeId),
+    /// An operator ends an agent. Its copies and its history are deleted, and then its name is free.
+    End(AgentId),
+    /// An operator takes a node out for good. Its agents move away first, and it serves those that no node fits.
+    Leave(NodeId),
+    /// A node has ended this life and dropped its copies, because it cannot reach the data group.
+    Resign(NodeId, Life),
+    /// A voter has done a chore.
+    Done(NodeId, Chore),
+    /// A voter's program knows this version of the scheduler. It must not be replaced by an older program afterwards.
+    Knows(NodeId, Version),
+    /// A gateway tells its region which global agents it holds. It repeats the command until it succeeds.
+    Mirror(Mirror),
+}
+
+/// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Chore {
+    /// This node is in quarantine.
+    Ban(NodeId),
+    /// This agent has ended, and its copies are gone.
+    Drop(AgentId),
 }
 
 /// A step of a move that only one node can know of.
@@ -96,6 +117,21 @@ pub enum Refusal {
     /// No node passes the filter.
     #[error("no other node fits the agent: add a node or free one")]
     NoTarget,
+    /// The node has a vote.
+    #[error("{0} votes, and a federation cannot change its voters: move its agents away and keep it")]
+    Votes(NodeId),
+    /// The node has left.
+    #[error("{0} has left the cluster: join the machine as a new node")]
+    Left(NodeId),
+    /// The agent has ended.
+    #[error("{0} has ended: spawn a new agent")]
+    Ended(AgentId),
+    /// The agent belongs to the global group.
+    #[error("{0} is a global agent: ask the global group")]
+    Global(AgentId),
+    /// The region has taken the [`Mirror`] in, but a host still has a copy that the list lacks.
+    #[error("a host still has a copy of {0}: ask again")]
+    Releasing(AgentId),
 }
 
 /// Why a node got a copy.
@@ -112,7 +148,7 @@ pub enum Choice {
 /// Why a move was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AbortCause {
-    /// The target is suspect, down or restarted.
+    /// The target is suspect, down, restarted or leaving.
     TargetLost,
     /// The move took too long.
     Deadline,
@@ -156,6 +192,22 @@ pub enum Decision {
     Resumed(NodeId, AgentId, Epoch),
     /// The source of a move stays the holder, in this epoch.
     Aborted(AgentId, Epoch, AbortCause),
+    /// An agent has ended. Its nodes delete their copies.
+    Ended(AgentId),
+    /// The data group knows a decision. After [`Chore::Drop`] the cluster has forgotten the agent.
+    Done(Chore),
+    /// A node begins to leave, or has left.
+    Departed(NodeId, Departure),
+    /// A node is down by its own word, and its copies are gone.
+    Resigned(NodeId),
+    /// All voters know this version of the scheduler, and it runs from now on.
+    Upgraded(Version),
+    /// Another node scores so much more for an agent, which therefore moves.
+    Rebalanced(AgentId, u32),
+    /// The region runs a global agent, under this global epoch.
+    Adopted(AgentId, Epoch),
+    /// The region no longer holds a global agent. Its host deletes the copy.
+    Released(AgentId),
 }
 
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
@@ -165,6 +217,10 @@ pub struct View {
     pub life: Life,
     /// Its health.
     pub health: Health,
+    /// The entry that last declared it up.
+    pub since: LogIndex,
+    /// The entry that last changed its health or one of its agents.
+    pub changed: LogIndex,
     /// Whether it is in quarantine.
     pub quarantined: bool,
     /// The topology in force.
@@ -175,6 +231,12 @@ pub struct View {
     pub peers: Vec<NodeId>,
     /// Its copies.
     pub assignments: Vec<Assignment>,
+    /// Whether it has left.
+    pub left: bool,
+    /// What it has to tell the data group.
+    pub chores: Vec<Chore>,
+    /// For a voter: the version of the scheduler that it has said to know.
+    pub knows: Option<Version>,
 }
 
 /// One copy that a node has to keep or delete.
@@ -184,6 +246,8 @@ pub struct Assignment {
     pub agent: AgentId,
     /// The name of its program.
     pub program: String,
+    /// What the copy reserves.
+    pub need: Resources,
     /// The role of the copy.
     pub role: Role,
     /// The entry that reserved the copy.

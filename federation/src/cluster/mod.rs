@@ -4,15 +4,18 @@
 //! only after its holder has quiesced, is confirmed down, or has restarted.
 //!
 //! No coordinator drives a move. Each node reports the facts that it knows, and `settle` draws the consequences after
-//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, then `settle`.
+//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, `settle`, then `edit`.
 
 mod apply;
+mod balance;
 mod command;
+mod edit;
+mod region;
 mod settle;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::entry::{Entry, EntryKind};
@@ -23,16 +26,20 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Span, Wall};
 use serde::{Deserialize, Serialize};
 
-pub use command::{AbortCause, Assignment, Choice, Command, Decision, Fact, Refusal, View};
+pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
+pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
+pub use region::{MAX_GLOBAL_AGENTS, Mirror};
 
-use crate::join::{Genesis, Roster};
+use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
-use crate::scheduler::Score;
+use crate::scheduler::{Board, Score};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Kind, Life, Resources, Zone, decode, digest, encode};
+use crate::types::{AgentId, Epoch, Kind, Life, Resources, Version, Zone, decode, digest, encode};
 
-/// The most agents in a cluster. Each entry looks at all of them.
+/// The most agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
+/// The most chores in one view. Later views bring the rest.
+const MAX_CHORES: usize = 64;
 
 /// What an operator says about an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -76,6 +83,8 @@ pub struct Member {
     pub health: Health,
     /// The entry that last declared it up.
     pub since: LogIndex,
+    /// The log time of that entry.
+    pub up_at: Wall,
     /// The entry that last changed its health or one of its agents.
     pub changed: LogIndex,
 }
@@ -124,11 +133,24 @@ impl Mode {
     }
 }
 
+/// Why an agent moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Reason {
+    /// An operator asked.
+    Operator,
+    /// Its node leaves.
+    Drain,
+    /// Another node scores much more.
+    Balance,
+}
+
 /// A move up to its fourth step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Move {
     /// How the agent moves.
     pub mode: Mode,
+    /// Why it moves.
+    pub reason: Reason,
     /// The log time of its abort.
     pub deadline: Wall,
     /// Step 1 is done.
@@ -140,7 +162,7 @@ pub struct Move {
 }
 
 /// What the log says about an agent.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Agent {
     /// What the operator asked for.
     pub spec: Spec,
@@ -150,8 +172,27 @@ pub struct Agent {
     pub copies: Vec<(NodeId, Reservation)>,
     /// The move under way.
     pub moving: Option<Move>,
-    /// The entry that created it or last took its holder.
-    orphaned: LogIndex,
+    /// Whether it has ended. It stays in the state until its copies and its history are deleted.
+    pub ended: bool,
+    /// Whether an operator has named its node. It then does not move by choice.
+    pub pinned: bool,
+    /// The log time at which it got its epoch.
+    epoch_began: Wall,
+    /// Whether a decision has called it pending since it last had a holder.
+    told_pending: bool,
+}
+
+/// What an agent waits for, most urgent first. No standby may take the place that a holder needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+enum Want {
+    Holder,
+    /// A move away from a node that leaves.
+    Drain,
+    Standby,
+}
+
+impl Want {
+    const ALL: [Self; 3] = [Self::Holder, Self::Drain, Self::Standby];
 }
 
 impl Agent {
@@ -188,15 +229,47 @@ pub struct Cluster {
     pub agents: BTreeMap<AgentId, Agent>,
     /// Whether the last entry left placements to the next.
     pub backlog: bool,
+    /// The latest agent.
+    pub born: AgentId,
+    /// What the data group has yet to learn.
+    pub chores: BTreeSet<Chore>,
+    /// The version of the scheduler.
+    pub scheduler: Version,
+    /// In a region: the index of the latest [`Mirror`].
+    mirrored: LogIndex,
+    /// Each voter, with the latest version that it knows.
+    knows: BTreeMap<NodeId, Version>,
+    /// The log time of the next look for moves by choice, and the first agent to look at.
+    round: (Wall, AgentId),
     names: BTreeMap<String, AgentId>,
     topology: Option<Topology>,
+    /// Each copy, by its node. This index and the next three spare an entry the look at all agents.
+    hosted: BTreeSet<(NodeId, AgentId)>,
+    /// The agents that move.
+    moving: BTreeSet<AgentId>,
+    /// What the scheduler has to try.
+    due: BTreeSet<(Want, AgentId)>,
+    /// What it has tried in vain. It tries again when a node comes up or gets room.
+    waiting: BTreeSet<(Want, AgentId)>,
 }
 
 impl Cluster {
     /// The topology in force.
     #[must_use]
     pub fn topology(&self) -> Topology {
-        self.topology.unwrap_or(Topology::for_size(self.roster.members().len()))
+        let present = self.roster.members().values().filter(|member| member.departure != Some(Departure::Left));
+        self.topology.unwrap_or_else(|| Topology::for_size(present.count()))
+    }
+
+    /// The agent of this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<AgentId> {
+        self.names.get(name).copied()
+    }
+
+    /// The agents that have a copy on a node.
+    pub fn hosted(&self, node: NodeId) -> impl Iterator<Item = AgentId> {
+        self.hosted.range((node, AgentId(0))..=(node, AgentId(u64::MAX))).map(|(_, agent)| *agent)
     }
 
     /// Whether a node is up and not suspect.
@@ -212,12 +285,14 @@ impl Cluster {
         let living = self.members.iter().filter(|(_, member)| member.health != Health::Down);
         let living = living.filter_map(|(id, _)| Some((*id, admitted.get(id)?.applicant.profile)));
         let links = topology.links(node, living.collect());
-        let assignments = self.agents.iter().filter_map(|(id, agent)| {
+        let assignments = self.hosted(node).filter_map(|id| {
+            let agent = self.agents.get(&id)?;
             let Reservation { role, index: reservation, .. } = agent.copy(node)?;
             let (program, holder) = (agent.spec.program.clone(), agent.holder());
             Some(Assignment {
-                agent: *id,
+                agent: id,
                 program,
+                need: agent.spec.need,
                 role,
                 reservation,
                 epoch: agent.epoch,
@@ -225,14 +300,21 @@ impl Cluster {
                 moving: agent.moving,
             })
         });
+        let admission = admitted.get(&node)?;
+        let does_chores = admission.applicant.profile.kind == Kind::Voter && !admission.quarantined;
         Some(View {
             life: member.life,
             health: member.health,
-            quarantined: admitted.get(&node)?.quarantined,
+            since: member.since,
+            changed: member.changed,
+            quarantined: admission.quarantined,
             topology,
             watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
             peers: links.peers,
             assignments: assignments.collect(),
+            knows: self.knows.get(&node).copied(),
+            left: admission.departure == Some(Departure::Left),
+            chores: self.chores.iter().copied().take(if does_chores { MAX_CHORES } else { 0 }).collect(),
         })
     }
 }
@@ -242,7 +324,11 @@ impl Cluster {
 pub struct ClusterGroup {
     rules: Rules,
     explains: bool,
+    /// The latest version that this replica's program knows. It counts only without the rule `scheduler-version`.
+    pub(crate) program: Version,
     state: Cluster,
+    /// It always equals [`Cluster::board`], which takes a look at all agents.
+    board: Board,
     decisions: Vec<Decision>,
 }
 
@@ -250,6 +336,7 @@ impl ClusterGroup {
     /// The state before the first entry.
     #[must_use]
     pub fn new(genesis: &Genesis, rules: Rules) -> Self {
+        let voters = genesis.founders.iter().filter(|founder| founder.profile.kind == Kind::Voter);
         let state = Cluster {
             index: LogIndex::ZERO,
             log_time: Wall(0),
@@ -259,8 +346,25 @@ impl ClusterGroup {
             backlog: false,
             names: BTreeMap::new(),
             topology: genesis.topology,
+            born: AgentId(0),
+            scheduler: Version::FIRST,
+            mirrored: LogIndex::ZERO,
+            knows: voters.map(|voter| (voter.node, Version::FIRST)).collect(),
+            round: (Wall(0), AgentId(0)),
+            chores: BTreeSet::new(),
+            hosted: BTreeSet::new(),
+            moving: BTreeSet::new(),
+            due: BTreeSet::new(),
+            waiting: BTreeSet::new(),
         };
-        Self { rules, explains: false, state, decisions: Vec::new() }
+        Self {
+            rules,
+            explains: false,
+            program: Version::LATEST,
+            board: state.board(rules),
+            state,
+            decisions: Vec::new(),
+        }
     }
 
     /// Makes each placement judge every node, for its [`Decision`]. The state stays the same.
@@ -284,7 +388,7 @@ impl ClusterGroup {
     /// Applies one entry. Without a command only log time passes.
     ///
     /// # Errors
-    /// The command has changed nothing.
+    /// The command has changed nothing, unless it is a [`Mirror`] that is still [`Refusal::Releasing`].
     pub fn execute(&mut self, index: LogIndex, log_time: Wall, command: Option<Command>) -> Result<(), Refusal> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();
@@ -316,11 +420,12 @@ impl Machine for ClusterGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.state = decode(&snapshot.data).ok_or(NotAState)?;
+        self.board = self.state.board(self.rules);
         Ok(())
     }
 
     fn next_expiry(&self) -> Option<Wall> {
-        let deadlines = self.state.agents.values().filter_map(|agent| Some(agent.moving?.deadline));
-        deadlines.chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
+        let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
+        deadlines.chain(self.next_round()).chain(self.state.backlog.then_some(self.state.log_time + Span(1))).min()
     }
 }

@@ -58,6 +58,8 @@ pub enum Cause {
     },
     /// It answers, but has had no lease for twice a lease's length.
     NoLease,
+    /// It is a gateway, and says that its region's cluster group has not answered for as long.
+    RegionSilent,
 }
 
 /// One node's opinion that another is dead.
@@ -137,6 +139,11 @@ impl Detector {
     #[must_use]
     pub fn phi(&self, now: Mono, node: NodeId) -> Option<Phi> {
         self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.heard))
+    }
+
+    /// Each watched node, with the present level of suspicion against it.
+    pub fn levels(&self, now: Mono) -> impl Iterator<Item = (NodeId, Phi)> {
+        self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.heard)))
     }
 
     /// The verdicts that stood at the last tick and still stand.

@@ -11,10 +11,11 @@ use std::collections::VecDeque;
 use quorumscope_core::types::{Mono, NodeId};
 
 use super::link::{Link, Topic};
+use super::region::GlobalLease;
 use super::{Config, Effect, Event, Message, Reply, Request, Step};
-use crate::agent::{Change, State};
+use crate::agent::Change;
 use crate::cluster::{self, Assignment, Fact, Mode, Role};
-use crate::data::{Command, Load, Loaded, Operation, Outcome, Receipt, Record};
+use crate::data::{Command, Loaded, Memory, Operation, Outcome, Receipt, Record};
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
@@ -28,6 +29,7 @@ pub(super) struct Context<'a> {
     pub config: &'a Config,
     pub now: Mono,
     pub leased: bool,
+    pub global_lease: &'a GlobalLease,
     pub link: &'a mut Link,
     pub out: &'a mut Vec<Effect>,
 }
@@ -65,7 +67,7 @@ struct MoveProgress {
 pub(super) struct AgentCopy {
     assignment: Assignment,
     /// `None` once the copy is deleted.
-    memory: Option<(Seq, State)>,
+    memory: Option<Memory>,
     queue: VecDeque<Request>,
     awaited: Option<Awaited>,
     progress: Progress,
@@ -78,6 +80,10 @@ impl AgentCopy {
 
     pub(super) fn has_memory(&self) -> bool {
         self.memory.is_some()
+    }
+
+    pub(super) fn program(&self) -> &str {
+        &self.assignment.program
     }
 
     pub(super) fn assign(&mut self, new: Assignment, cx: &mut Context) {
@@ -115,6 +121,14 @@ impl AgentCopy {
         self.drive(cx);
     }
 
+    /// A standby takes the next epoch if the holder seems `dead`. The rule `decide-by-log` keeps that list empty.
+    pub(super) fn take_over(&mut self, dead: &[NodeId], cx: &mut Context) {
+        let Assignment { role, epoch, holder, .. } = self.assignment;
+        if role == Role::Standby && holder.is_some_and(|holder| dead.contains(&holder)) {
+            self.assign(Assignment { role: Role::Holder, epoch: epoch.next(), ..self.assignment.clone() }, cx);
+        }
+    }
+
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
         // A client that asks again no longer waits for its earlier request.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
@@ -139,19 +153,16 @@ impl AgentCopy {
             Some(awaited) => self.on_outcome(awaited, decode(bytes).unwrap_or(Outcome::Malformed), cx),
             None => {}
         }
-        if let Some((seq, _)) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
+        if let Some(Memory { seq, .. }) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
             cx.out.push(Effect::Note(Event::Serving(self.assignment.agent, self.assignment.epoch, *seq)));
         }
         self.drive(cx);
     }
 
     fn on_loaded(&mut self, loaded: Loaded, bytes: usize, cx: &Context) {
-        let Some((seq, state)) = &mut self.memory else { return };
-        if let Some(checkpoint) = loaded.checkpoint {
-            *state = checkpoint;
+        if !self.memory.as_mut().is_some_and(|memory| memory.take(loaded)) {
+            return;
         }
-        loaded.changes.iter().for_each(|change| state.apply(change));
-        *seq = loaded.seq;
         (self.progress.loaded, self.progress.next_load) = (true, cx.now + cx.config.timing.renewal());
         self.progress.moving.caught_up |= self.progress.moving.transferring && bytes <= CAUGHT_UP_BYTES;
     }
@@ -159,18 +170,27 @@ impl AgentCopy {
     fn on_outcome(&mut self, awaited: Awaited, outcome: Outcome, cx: &mut Context) {
         match (outcome, awaited) {
             (Outcome::Done, Awaited::Acquire) => self.progress.acquired = true,
+            (Outcome::Resumed(loaded), Awaited::Acquire) => {
+                self.progress.acquired = true;
+                self.progress.loaded = self.memory.as_mut().is_some_and(|memory| memory.take(loaded));
+            }
             (Outcome::Done, Awaited::Checkpoint) => self.progress.moving.checkpointed = true,
             (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
                 self.on_recorded(receipt, &request, &change, cx)
             }
-            (Outcome::TooManyClients, Awaited::Record(request, _)) => reply(&request, Reply::Overloaded, cx),
+            (Outcome::Expired(seq), Awaited::Record(request, _)) => reply(&request, Reply::Expired(seq), cx),
             (Outcome::Fenced, _) => {
                 self.progress.fenced = true;
                 cx.out.push(Effect::Note(Event::Fenced(self.assignment.agent, self.assignment.epoch)));
             }
             (Outcome::Diverged, _) => (self.memory, self.progress.loaded) = (Some(Default::default()), false),
             (
-                Outcome::Done | Outcome::Recorded(_) | Outcome::TooManyClients | Outcome::Outdated | Outcome::Malformed,
+                Outcome::Done
+                | Outcome::Resumed(_)
+                | Outcome::Recorded(_)
+                | Outcome::Expired(_)
+                | Outcome::Outdated
+                | Outcome::Malformed,
                 _,
             ) => {}
         }
@@ -178,13 +198,18 @@ impl AgentCopy {
 
     /// The receipt may be that of an earlier record of the same request, whose change the memory has already.
     fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &Change, cx: &mut Context) {
-        let Some((last, state)) = &mut self.memory else { return };
+        let Some(Memory { seq: last, state, .. }) = &mut self.memory else { return };
         let Receipt { epoch, seq, answer, .. } = receipt;
         if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
             state.apply(change);
             *last = last.next();
         }
         reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
+    }
+
+    /// Whether an answer of the data group has reached its memory.
+    fn has_begun(&self) -> bool {
+        self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
     }
 
     fn serves(&self) -> bool {
@@ -208,7 +233,9 @@ impl AgentCopy {
                     }
                     self.load(cx);
                 }
-                Role::Standby if cx.now >= self.progress.next_load => self.load(cx),
+                Role::Standby if cx.now >= self.progress.next_load && (self.has_begun() || cx.link.may_start()) => {
+                    self.load(cx)
+                }
                 Role::Target | Role::Standby | Role::Leaving => {}
             }
         }
@@ -224,10 +251,15 @@ impl AgentCopy {
             self.assignment.moving.is_some_and(|moving| moving.mode == Mode::Live || moving.quiesced);
         // Until the epoch is acquired the old host can still write, and a load would miss that.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
-            self.command(Operation::Acquire, Awaited::Acquire, cx);
+            let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
+            let operation =
+                begun.map_or(Operation::Acquire, |it| Operation::Resume(it.next_load(self.assignment.agent)));
+            if cx.link.may_start() {
+                self.command(operation, Awaited::Acquire, cx);
+            }
         } else if !self.progress.loaded {
             self.load(cx);
-        } else if let Some((seq, state)) =
+        } else if let Some(Memory { seq, state, .. }) =
             self.memory.as_ref().filter(|_| wants_checkpoint && !self.progress.moving.checkpointed)
         {
             self.command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, Awaited::Checkpoint, cx);
@@ -254,18 +286,28 @@ impl AgentCopy {
     }
 
     fn run(&mut self, request: Request, cx: &mut Context) {
-        let Some((last, state)) = &self.memory else { return };
+        let Some(Memory { seq: last, state, .. }) = &self.memory else { return };
         let (answer, change) = state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         let (epoch, seq) = (self.assignment.epoch, last.next());
         if request.read {
-            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale: !cx.leased }, cx);
+            let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
+            let stale = !cx.leased || !covered && cx.config.rules.on(Rule::RegionLease);
+            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale }, cx);
         }
         if !cx.config.rules.on(Rule::AcceptFirst) {
             reply(&request, Reply::Answered { answer: answer.clone(), seq, epoch, stale: false }, cx);
         }
         let (client, number, before) = (request.client, request.number, state.digest());
-        let record =
-            Record { seq, before, client, number, request: request.bytes.clone(), change: change.clone(), answer };
+        let record = Record {
+            seq,
+            before,
+            client,
+            number,
+            seen: request.seen,
+            request: request.bytes.clone(),
+            change: change.clone(),
+            answer,
+        };
         self.command(Operation::Append(record), Awaited::Record(request, change), cx);
     }
 
@@ -276,8 +318,8 @@ impl AgentCopy {
     }
 
     fn load(&mut self, cx: &mut Context) {
-        let (agent, after) = (self.assignment.agent, self.memory.as_ref().map_or(Seq(0), |(seq, _)| *seq));
-        cx.link.read(cx.now, Topic::History(agent), &Load { agent, after }, cx.out);
+        let (agent, Some(memory)) = (self.assignment.agent, &self.memory) else { return };
+        cx.link.read(cx.now, Topic::History(agent), &memory.next_load(agent), cx.out);
         self.awaited = Some(Awaited::Load);
     }
 

@@ -10,9 +10,12 @@
 //! The program must authenticate its peers. The groups believe the node number in a command.
 
 mod copy;
+mod gateway;
 mod lead;
 mod link;
 mod message;
+mod reach;
+mod region;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +23,7 @@ use std::sync::Arc;
 use quorumscope_core::types::{Incarnation, Mono, NodeId};
 
 pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
+pub use region::Global;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
 use crate::cluster::{Command, Health, Refusal, View};
@@ -27,10 +31,13 @@ use crate::detector::{Detector, Verdict};
 use crate::join::Application;
 use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
-use crate::types::{AgentId, Life, decode};
+use crate::types::{AgentId, Life, Version, decode};
 use copy::{AgentCopy, Context};
+use gateway::Gateway;
 use lead::Leadership;
 use link::{Link, Topic};
+use reach::Reach;
+use region::GlobalLease;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
@@ -57,6 +64,8 @@ enum Standing {
     Joining,
     Starting,
     Started,
+    /// It has resigned, and waits for an answer of the data group.
+    Stranded,
     Refused,
 }
 
@@ -64,6 +73,8 @@ enum Standing {
 #[derive(Clone, Debug)]
 pub struct Node {
     config: Config,
+    /// The latest version of the scheduler that its program knows. Only a simulation runs older programs.
+    pub(crate) program: Version,
     life: Life,
     standing: Standing,
     lease_end: Mono,
@@ -80,6 +91,9 @@ pub struct Node {
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
+    reach: Reach,
+    global_lease: GlobalLease,
+    gateway: Option<Gateway>,
 }
 
 impl Node {
@@ -87,6 +101,7 @@ impl Node {
     #[must_use]
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
+            program: Version::LATEST,
             life: Life { start, deaths: 0 },
             standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
             lease_end: now,
@@ -100,6 +115,9 @@ impl Node {
             rumours: Rumours::default(),
             gossip_peers: Vec::new(),
             leadership: None,
+            reach: Reach::default(),
+            global_lease: GlobalLease::default(),
+            gateway: None,
             config,
         }
     }
@@ -115,6 +133,12 @@ impl Node {
         self.copies.iter().filter(|(_, copy)| copy.has_memory()).map(|(agent, _)| *agent)
     }
 
+    /// The end of its latest lease.
+    #[must_use]
+    pub fn lease_end(&self) -> Mono {
+        self.lease_end
+    }
+
     /// Its failure detector.
     #[must_use]
     pub fn detector(&self) -> &Detector {
@@ -127,15 +151,28 @@ impl Node {
         self.next_tick
     }
 
+    /// The program of an agent of which it has a copy.
+    #[must_use]
+    pub fn program_of(&self, agent: AgentId) -> Option<&str> {
+        self.copies.get(&agent).map(AgentCopy::program)
+    }
+
     /// Does what is due.
     pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
         self.next_tick = now + self.config.timing.tick();
         self.was_leased = now < self.lease_end;
         self.link.tick(now, out);
         self.detect(now, out);
+        self.check_reach(now, out);
+        self.renew_global(now, out);
+        self.tend_region(now, out);
         self.renew(now, out);
+        let dead = if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.judged.clone() };
         let (copies, mut cx) = self.context(now, out);
-        copies.values_mut().for_each(|copy| copy.tick(&mut cx));
+        for copy in copies.values_mut() {
+            copy.take_over(&dead, &mut cx);
+            copy.tick(&mut cx);
+        }
     }
 
     /// Handles a message. For a client's request `from` does not matter.
@@ -150,6 +187,8 @@ impl Node {
                 out.extend(news.map(|verdict| Effect::Note(Event::Heard(verdict))));
             }
             Message::Hint => self.renew_now(now, out),
+            Message::TryData => self.on_try_data(now, from, out),
+            Message::DataAnswers => self.on_data_answers(now),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
                 let refuse = |reply| Effect::Reply(request.client, request.number, reply);
@@ -172,7 +211,14 @@ impl Node {
                     let (copies, mut cx) = self.context(now, out);
                     copies.entry(agent).and_modify(|copy| copy.on_answer(&answer, &mut cx));
                 }
-                Some((Topic::Report(_) | Topic::Health(_), ..)) | None => {}
+                Some((Topic::Chore(chore), _, answer)) => self.on_chore(now, chore, &answer, out),
+                Some((Topic::GlobalView, sent, answer)) => self.on_global_view(sent, &answer),
+                Some((topic @ (Topic::Mirror | Topic::Region), _, answer)) => {
+                    self.on_region_answer(now, topic, &answer, out)
+                }
+                Some((Topic::Reach, ..)) => self.on_reached(now, out),
+                Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
+                | None => {}
             },
         }
     }
@@ -207,6 +253,7 @@ impl Node {
         }
         self.next_renewal = now + self.config.timing.renewal();
         match (self.standing, &self.config.application) {
+            (Standing::Starting, _) if self.region_is_silent(now) => {}
             (Standing::Joining, Some(application)) => {
                 self.link.command(now, topic, &Command::Join(application.clone()), out)
             }
@@ -214,7 +261,7 @@ impl Node {
                 self.link.command(now, topic, &Command::Up(self.config.id, self.life), out)
             }
             (Standing::Started, _) => self.link.read(now, topic, &self.config.id, out),
-            (Standing::Refused, _) => {}
+            (Standing::Stranded | Standing::Refused, _) => {}
         }
     }
 
@@ -226,20 +273,27 @@ impl Node {
                 out.push(Effect::Note(Event::Refused(refusal)));
                 Standing::Refused
             }
-            (Standing::Started | Standing::Refused, _) | (_, None) => return,
+            (Standing::Started | Standing::Stranded | Standing::Refused, _) | (_, None) => return,
         };
         self.renew_now(now, out);
     }
 
-    fn on_view(&mut self, now: Mono, sent: Mono, view: View, out: &mut Vec<Effect>) {
+    fn on_view(&mut self, now: Mono, sent: Mono, mut view: View, out: &mut Vec<Effect>) {
+        self.pass_on(now, &mut view, out);
+        if view.left {
+            out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
+            self.detector.watch(now, &[], &[]);
+            return self.become_new_life(now, Standing::Refused);
+        }
         if view.life != self.life || view.health == Health::Down {
-            return self.become_new_life(now, out);
+            out.push(Effect::Note(Event::FoundDead));
+            return self.become_new_life(now, Standing::Starting);
         }
         match view.health {
             // The answer may be old. The leader can rely only on the read coming after its sending.
             Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
             Health::Up => self.lease_end = now + self.config.timing.lease,
-            Health::Suspect(suspicion, _) if !view.quarantined => {
+            Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
                 self.link.command(now, Topic::Standing, &Command::Refute(self.config.id, suspicion), out);
             }
             Health::Suspect(..) | Health::Down => {}
@@ -247,6 +301,10 @@ impl Node {
         self.was_leased = now < self.lease_end;
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
+        self.do_chores(now, &view.chores, out);
+        if view.knows.is_some_and(|known| known < self.program) && !view.quarantined {
+            self.link.command(now, Topic::Version, &Command::Knows(self.config.id, self.program), out);
+        }
 
         let (copies, mut cx) = self.context(now, out);
         let mut former = core::mem::take(copies);
@@ -261,13 +319,12 @@ impl Node {
         );
     }
 
-    /// The node was confirmed down. Its reservations are gone, so it starts empty.
-    fn become_new_life(&mut self, now: Mono, out: &mut Vec<Effect>) {
-        out.push(Effect::Note(Event::FoundDead));
+    /// The node is down. Its reservations are gone, so it starts empty.
+    fn become_new_life(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_)));
         self.life.deaths = self.life.deaths.saturating_add(1);
-        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (Standing::Starting, now, false, now);
+        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }
 
     fn context<'a>(
@@ -277,6 +334,9 @@ impl Node {
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // A process that wakes from a pause may see a request before its next tick.
         let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
-        (&mut self.copies, Context { config: &self.config, now, leased, link: &mut self.link, out })
+        (
+            &mut self.copies,
+            Context { config: &self.config, now, leased, global_lease: &self.global_lease, link: &mut self.link, out },
+        )
     }
 }

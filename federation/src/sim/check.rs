@@ -9,11 +9,12 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
+use super::restraint::Restraint;
 use crate::agent::{Answer, Runtime, State};
 use crate::cluster::{Agent, Cluster, Health, Role};
-use crate::data::{Command, DataGroup, Load, Operation, Record};
+use crate::data::{Command, DataGroup, Memory, Operation, Record};
 use crate::node::{Group, Node, Reply, Request};
-use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest};
+use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
 
 /// The program of every simulated agent.
 pub(super) const PROGRAM: &str = "counter";
@@ -55,7 +56,7 @@ pub enum Invariant {
     #[error("each member is a founder or was invited")]
     Invited,
     /// No agent is lost.
-    #[error("no agent is pending while a node fits")]
+    #[error("no agent waits for a node while one fits")]
     Placed,
     /// The cluster recovers.
     #[error("after the faults clients are answered, moves end, and the log knows which nodes live")]
@@ -66,6 +67,15 @@ pub enum Invariant {
     /// The core's own checks.
     #[error("no Raft node stops itself")]
     RaftRuns,
+    /// An ended agent takes no room.
+    #[error("the data group keeps nothing of an agent that the cluster has forgotten")]
+    Dropped,
+    /// A node in quarantine changes no history.
+    #[error("the data group takes no command of a node that it knows to be in quarantine")]
+    Banned,
+    /// A zone that flaps draws no agents in.
+    #[error("moves by choice keep their limits")]
+    Restraint,
 }
 
 /// One agent's accepted records.
@@ -77,6 +87,7 @@ struct Model {
     done: BTreeSet<(ClientId, RequestNumber)>,
     /// The latest record that a client has seen.
     seen: Seq,
+    dropped: bool,
 }
 
 impl Model {
@@ -105,6 +116,8 @@ pub(super) struct Checker {
     digests: [Vec<Digest>; 2],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
     models: BTreeMap<AgentId, Model>,
+    banned: BTreeSet<NodeId>,
+    restraint: Restraint,
     /// Each request, with the latest record that any client had seen when it began.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
@@ -112,8 +125,19 @@ pub(super) struct Checker {
 impl Checker {
     pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
-        let (owners, models, requests) = Default::default();
-        Self { runtime, cluster, invited, broken: None, digests: Default::default(), owners, models, requests }
+        let (owners, models, banned, restraint, requests) = Default::default();
+        Self {
+            runtime,
+            cluster,
+            invited,
+            broken: None,
+            digests: Default::default(),
+            owners,
+            models,
+            banned,
+            restraint,
+            requests,
+        }
     }
 
     pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
@@ -125,6 +149,11 @@ impl Checker {
     /// The number of accepted records.
     pub fn records(&self) -> u64 {
         self.models.values().map(|model| model.last().0).sum()
+    }
+
+    /// An agent's last accepted record, and the state after it.
+    pub fn latest(&self, agent: AgentId) -> Option<(Seq, State)> {
+        self.models.get(&agent)?.records.last().map(|(record, state)| (record.seq, state.clone()))
     }
 
     /// A digest of both groups' states after each of their entries.
@@ -140,32 +169,62 @@ impl Checker {
         let before = core::mem::replace(&mut self.cluster, cluster.clone());
         let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
         self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
+        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
+            let dropped = self.models.get(id).is_some_and(|model| model.dropped);
+            self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
+        }
+        let rush = self.restraint.applied(&before, cluster);
+        self.require(rush.is_none(), Invariant::Restraint, || rush.unwrap_or_default());
         let free = self.check_capacity(cluster);
         for (id, agent) in &cluster.agents {
             let earlier = before.agents.get(id);
             self.require(earlier.is_none_or(|earlier| earlier.epoch <= agent.epoch), Invariant::OneOwner, || {
                 format!("the epoch of {id} fell")
             });
-            if let Some(owner) = agent.holder().and_then(|node| Some((node, cluster.members.get(&node)?.life))) {
-                let first = *self.owners.entry((*id, agent.epoch)).or_insert(owner);
-                self.require(first == owner, Invariant::OneOwner, || {
-                    format!("{} of {id} passed to a new process of {}", agent.epoch, owner.0)
-                });
+            if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
+                // A region outlives the processes of its gateway.
+                self.owns((*node, if cluster.is_global() { Life::default() } else { member.life }), *id, agent.epoch);
             }
             self.check_placement(cluster, &free, (*id, agent), earlier);
         }
         true
     }
 
+    /// A log has given an epoch to a process.
+    pub fn owns(&mut self, owner: (NodeId, Life), agent: AgentId, epoch: Epoch) {
+        let first = *self.owners.entry((agent, epoch)).or_insert(owner);
+        self.require(first == owner, Invariant::OneOwner, || {
+            format!("{epoch} of {agent} passed to a new process of {}", owner.0)
+        });
+    }
+
     /// A replica of the data group has applied an entry.
     pub fn data_applied(&mut self, entry: &Entry, group: &DataGroup) {
-        if !self.is_first(Group::Data, entry.index, group.digest()) {
+        let (node, digest) = (sender(entry.client), group.digest());
+        let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
+        if !self.is_first(Group::Data, entry.index, digest) {
             return;
         }
+        if self.banned.contains(&node) {
+            return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
+        }
         let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
+        let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
+        self.require(
+            owns || !matches!(operation, Operation::Acquire | Operation::Resume(_)),
+            Invariant::OneOwner,
+            || format!("{node} acquires {epoch} of {agent}, which the log has not given to it"),
+        );
         let model = self.models.entry(agent).or_default();
         let mut state = model.state(model.last()).unwrap_or_default();
         match operation {
+            Operation::Ban(node) => self.banned.extend([node]),
+            _ if model.dropped || operation == Operation::Drop => {
+                model.dropped = true;
+                let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
+                self.require(ended, Invariant::Loadable, || format!("{agent} is dropped, and has not ended"));
+                self.require(!group.holds(agent), Invariant::Dropped, || format!("{agent} has a history again"));
+            }
             Operation::Append(_) if group.seq(agent) == model.last() => {}
             Operation::Append(record) => {
                 let (seq, client, number) = (record.seq, record.client, record.number);
@@ -183,11 +242,10 @@ impl Checker {
                     format!("{seq} of {agent} in {epoch} does not continue the history")
                 });
             }
-            Operation::Acquire | Operation::Checkpoint { .. } => {
-                let loaded = group.load(Load { agent, after: Seq(0) });
-                let mut rebuilt = loaded.checkpoint.unwrap_or_default();
-                loaded.changes.iter().for_each(|change| rebuilt.apply(change));
-                self.require(rebuilt == state, Invariant::Loadable, || {
+            Operation::Acquire | Operation::Resume(_) | Operation::Checkpoint { .. } | Operation::Drop => {
+                let mut rebuilt = Memory::default();
+                while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
+                self.require(rebuilt.state == state, Invariant::Loadable, || {
                     format!("a load of {agent} gives another state")
                 });
             }
@@ -296,14 +354,23 @@ impl Checker {
         let fitting = free.iter().filter(|(node, free)| {
             let allowed = applicant(**node)
                 .is_some_and(|it| it.permissions.host && agent.spec.kind.is_none_or(|kind| kind == it.profile.kind));
-            allowed && cluster.is_up(**node) && free.covers(agent.spec.need) && agent.copy(**node).is_none()
+            allowed
+                && cluster.roster.departure(**node).is_none()
+                && cluster.is_up(**node)
+                && free.covers(agent.spec.need)
+                && agent.copy(**node).is_none()
         });
         let mut fitting = fitting.map(|(node, _)| *node);
-        if agent.holder().is_none()
+        let lacks_copy = agent.holder().is_none_or(|holder| {
+            let stuck = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
+            stuck || agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into()
+        });
+        if lacks_copy
+            && !agent.ended
             && !cluster.backlog
             && let Some(node) = fitting.clone().next()
         {
-            self.require(false, Invariant::Placed, || format!("{id} is pending, and {node} has room"));
+            self.require(false, Invariant::Placed, || format!("{id} waits for a node, and {node} has room"));
         }
         let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
         let mut new =

@@ -5,15 +5,31 @@
 
 use bytes::Bytes;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
+use serde::{Deserialize, Serialize};
 
 use super::machine::Packet;
+use super::regions::ABROAD;
 use super::world::{Due, OUTSIDE, World};
 use crate::node::{Message, Reply, Request};
-use crate::types::{AgentId, Resources};
+use crate::types::{AgentId, Resources, Seq};
 
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
 const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
+/// A request that is open for longer counts as waiting. It covers one timeout and the retry.
+const PATIENCE: Span = Span::from_millis(600);
+
+/// What a client gets from its agent at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Service {
+    /// Its requests are answered.
+    Answered,
+    /// A host without a lease answers its read, and marks the answer as stale.
+    Stale,
+    /// Its request has been open for more than 600 ms.
+    Waiting,
+}
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -21,8 +37,12 @@ pub(super) struct Client {
     pub agent: AgentId,
     /// When its last answered request began.
     pub served: Option<Time>,
-    reads_ppm: u32,
+    pub reads_ppm: u32,
+    /// Whether the last reply was a stale answer.
+    stale: bool,
     number: RequestNumber,
+    /// The latest record that a reply has named.
+    seen: Seq,
     open: Option<(Request, Time)>,
     host: NodeId,
     /// The host that the last reply named.
@@ -30,23 +50,36 @@ pub(super) struct Client {
     timer: Time,
 }
 
-impl World<'_> {
-    pub fn add_clients(&mut self) {
-        for (place, &(agent, reads_ppm)) in self.script.clients.iter().enumerate() {
-            let (id, number, host) = (ClientId(place as u64 + 1), RequestNumber(0), self.host_after(OUTSIDE));
-            self.clients.push(Client {
-                id,
-                agent,
-                served: None,
-                reads_ppm,
-                number,
-                open: None,
-                host,
-                hint: None,
-                timer: self.now,
-            });
-            self.set_timer(place, Span::from_millis(1_600));
+impl Client {
+    pub fn service(&self, now: Time) -> Service {
+        match &self.open {
+            Some(_) if self.stale => Service::Stale,
+            Some((_, began)) if now - *began > PATIENCE => Service::Waiting,
+            Some(_) | None => Service::Answered,
         }
+    }
+}
+
+impl World {
+    /// Adds a client that sends its first request after this time.
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
+        let place = self.clients.len();
+        let (id, number, host) =
+            (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
+        self.clients.push(Client {
+            id,
+            agent,
+            served: None,
+            reads_ppm,
+            stale: false,
+            number,
+            seen: Seq(0),
+            open: None,
+            host,
+            hint: None,
+            timer: self.now,
+        });
+        self.set_timer(place, wait);
     }
 
     pub fn on_client_timer(&mut self, place: usize) {
@@ -57,14 +90,22 @@ impl World<'_> {
         let client = &mut self.clients[place];
         let hint = client.hint.take();
         if client.open.is_some() {
-            client.host = hint.unwrap_or(next);
+            let listed = || self.observer.borrow().checker.cluster.agents.get(&client.agent)?.holder();
+            client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
         }
         let (request, _) = client.open.get_or_insert_with(|| {
             client.number.0 += 1;
             let read = self.rng.chance_ppm(client.reads_ppm);
             let bytes =
                 if read { Bytes::new() } else { Bytes::copy_from_slice(&(1 + self.rng.below(9)).to_le_bytes()) };
-            let request = Request { agent: client.agent, client: client.id, number: client.number, read, bytes };
+            let request = Request {
+                agent: client.agent,
+                client: client.id,
+                number: client.number,
+                seen: client.seen,
+                read,
+                bytes,
+            };
             self.observer.borrow_mut().checker.invoked(&request);
             (request, self.now)
         });
@@ -74,15 +115,17 @@ impl World<'_> {
     }
 
     pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
-        let place = (id.0 as usize).wrapping_sub(1);
+        let place = id.0.wrapping_sub(self.first_client()) as usize;
         let Some(client) =
             self.clients.get_mut(place).filter(|client| client.open.is_some() && client.number == number)
         else {
             return;
         };
+        client.stale = matches!(reply, Reply::Answered { stale: true, .. });
         let wait = match reply {
             Reply::Answered { seq, stale: false, .. } => {
                 client.served = client.open.take().map(|(_, began)| began);
+                client.seen = client.seen.max(*seq);
                 self.observer.borrow_mut().checker.completed((id, number), *seq);
                 self.coverage.answers += 1;
                 self.rng.span(THINKING)
@@ -96,6 +139,11 @@ impl World<'_> {
                 client.hint = holder.filter(|_| self.rng.below(4) > 0);
                 AFTER_REFUSAL
             }
+            Reply::Expired(seq) => {
+                (client.open, client.seen) = (None, client.seen.max(*seq));
+                self.coverage.expired += 1;
+                AFTER_REFUSAL
+            }
             Reply::Overloaded | Reply::TooLarge => AFTER_REFUSAL,
         };
         self.set_timer(place, wait);
@@ -106,8 +154,15 @@ impl World<'_> {
         self.at(self.now + wait, Due::Client(place));
     }
 
-    /// The next node that has any capacity.
+    fn first_client(&self) -> u64 {
+        if self.script.regions.is_empty() { 1 } else { u64::from(ABROAD) + 1 }
+    }
+
+    /// The next node that has any capacity. A client of a global agent tries the nodes of all regions.
     fn host_after(&self, node: NodeId) -> NodeId {
+        if let Some(host) = self.border.hosts.iter().find(|host| **host > node).or(self.border.hosts.first()) {
+            return *host;
+        }
         let count = self.machines.len();
         let hosts = |place: &usize| {
             self.script.founders.get(*place).is_none_or(|(_, capacity)| *capacity != Resources::default())

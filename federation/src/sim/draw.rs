@@ -6,26 +6,27 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::named::{self, SOURCE, TARGET, agent, room};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
+use crate::data::MAX_SESSIONS;
 use crate::node::Step;
 use crate::topology::Topology;
-use crate::types::{AgentId, Zone};
+use crate::types::{AgentId, Resources, Zone};
 
-struct Dice(Rng);
+pub(crate) struct Dice(pub Rng);
 
 impl Dice {
-    fn number(&mut self, low: u32, high: u32) -> u32 {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
         low + self.0.below((high - low + 1).into()) as u32
     }
 
-    fn one_in(&mut self, count: u32) -> bool {
+    pub fn one_in(&mut self, count: u32) -> bool {
         self.number(1, count) == 1
     }
 
-    fn millis(&mut self, low: u64, high: u64) -> Span {
+    pub fn millis(&mut self, low: u64, high: u64) -> Span {
         self.0.span((Span::from_millis(low), Span::from_millis(high)))
     }
 
-    fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
         choices[self.0.below(N as u64) as usize]
     }
 
@@ -34,7 +35,7 @@ impl Dice {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
-    fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
         use Traffic::{Any, Commands, Control, Data, Probes, Views};
         let all = (2 << nodes) - 1;
         let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
@@ -51,15 +52,25 @@ impl Dice {
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
-        match self.number(1, 40) {
+        match self.number(1, 50) {
             1..=6 => Action::Crash(node, self.length()),
             7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
             24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
             26..=36 => Action::Migrate(agent, self.one_in(3).then_some(node), self.pick([Mode::Live, Mode::StopStart])),
             37..=38 => Action::Abort(agent),
+            41 => Action::End(agent),
+            42..=43 => Action::Leave(node),
+            // Long enough for the node to resign.
+            44..=45 => {
+                let (from, to) = (Nodes::of(&[node.0]), Nodes(!1));
+                let lasts = self.millis(3_000, 9_000);
+                Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
+            }
+            46..=48 => Action::Skip(Span::from_secs(self.pick([60, 360, 660, 660]))),
+            49..=50 => Action::Upgrade(node),
             // n1 issues the tokens.
-            39 if node.0 > 1 && self.one_in(2) => Action::Quarantine(node),
+            39 if node.0 > 1 => Action::Quarantine(node),
             _ => Action::Join { stolen: self.one_in(4) },
         }
     }
@@ -94,20 +105,77 @@ pub fn heavy(seed: u64) -> Script {
         (when, dice.action(nodes, agents, home))
     };
     let steps = (0..8 + seed % 13).map(step).collect();
+    let sessions = if dice.one_in(4) { 1 } else { MAX_SESSIONS };
     Script {
         seed,
         founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
         data_voters: (first_data_voter..first_data_voter + 3).map(NodeId).collect(),
+        edges: Vec::new(),
         topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
         latency: (Span(200), dice.millis(1, 40)),
         loss_ppm: dice.pick([0, 5_000, 30_000]),
         drift: true,
         agents: specs,
         // The first agent has a writer and a reader, which may stay with different hosts.
-        clients: vec![(AgentId(1), 0), (AgentId(1), 1_000_000), (AgentId(agents.into()), 500_000)],
+        clients: vec![
+            (AgentId(1), 0),
+            (AgentId(1), 1_000_000),
+            (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
+        ],
+        sessions,
+        old: if dice.one_in(4) { Nodes::of(&[1, nodes]) } else { Nodes(0) },
+        directory: false,
         steps,
         promise: None,
+        regions: Vec::new(),
+    }
+}
+
+/// Three or four regions with heavy faults of their own, and as many faults and commands in the global group.
+#[must_use]
+pub fn regions(seed: u64) -> Script {
+    // Each node of a region has room for the global agents, since a region does not hand back what it cannot place.
+    let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
+    let mut dice = Dice(Rng::new(seed, 6));
+    let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
+    let region = |number: u32| {
+        let mut region = heavy(dice.0.bits());
+        region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
+        region.steps.truncate(6);
+        if number == lost {
+            let time = When::At(Time(0) + dice.millis(2_000, 10_000));
+            region.steps = region.cluster_voters.iter().map(|voter| (time, Action::Crash(*voter, FOREVER))).collect();
+        }
+        region
+    };
+    let regions = (1..=count).map(region).collect();
+    let global = |agent: AgentId| AgentId::global(agent.0 as u32);
+    let step = |_| {
+        let action = match dice.action(count, agents, NodeId(count)) {
+            Action::Migrate(agent, to, mode) => Action::Migrate(global(agent), to, mode),
+            Action::Abort(agent) => Action::Abort(global(agent)),
+            Action::End(agent) => Action::End(global(agent)),
+            // A new gateway would have no region. And one voter that is up must remain for the chores.
+            Action::Join { .. } | Action::Quarantine(NodeId(..=3)) => return None,
+            action => action,
+        };
+        Some((When::At(Time(0) + dice.millis(2_000, 14_000)), action))
+    };
+    let steps = (0..8 + seed % 13).filter_map(step).collect();
+    let spec =
+        |number| Spec { need: small(1), replicas: dice.pick([1, 1, 2]), data: vec![NodeId(count)], ..agent(number) };
+    Script {
+        seed,
+        agents: (1..=agents).map(spec).collect(),
+        founders: (1..=count).map(|region| (Zone(region), small(dice.number(1, 3)))).collect(),
+        latency: (Span::from_millis(5), dice.millis(10, 80)),
+        loss_ppm: dice.pick([0, 5_000, 30_000]),
+        drift: true,
+        clients: vec![(AgentId::global(1), 0), (AgentId::global(1), 1_000_000), (AgentId::global(agents), 500_000)],
+        steps,
+        regions,
+        ..named::calm()
     }
 }
 

@@ -4,14 +4,19 @@
 //! and jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
 //!
 //! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
+//! [`run`] runs a script to its end, and [`Live`] runs it in slices.
 
 mod check;
 mod clients;
 pub mod draw;
 mod faults;
+mod live;
 mod machine;
 pub mod measure;
 pub mod named;
+pub(crate) mod network;
+mod regions;
+mod restraint;
 pub mod script;
 mod tell;
 #[cfg(test)]
@@ -24,14 +29,17 @@ use bytes::Bytes;
 use quorumscope_core::types::{Digest, Time};
 
 pub use check::Invariant;
+pub use clients::Service;
+pub use live::{Live, NodeState};
+pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
 
 use crate::agent::{Change, Fault, Runtime, State};
-use crate::cluster::{Choice, Decision, Role};
+use crate::cluster::{Choice, Chore, Decision, Role};
+use crate::join::Departure;
 use crate::node::Event;
 use crate::rules::Rules;
-use crate::types::Epoch;
 
 /// How a script runs.
 #[derive(Clone, Debug)]
@@ -86,9 +94,11 @@ pub struct Report {
     pub coverage: Coverage,
     /// The time line, if the options ask for it.
     pub lines: Vec<(Time, Line)>,
+    /// The time line of each region.
+    pub regions: Vec<Vec<(Time, Line)>>,
 }
 
-macro_rules! coverage {
+macro_rules! counters {
     ($(#[doc = $doc:literal] $counter:ident,)*) => {
         /// Counters that show that a sweep was not idle.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,8 +120,9 @@ macro_rules! coverage {
         }
     };
 }
+pub(crate) use counters;
 
-coverage! {
+counters! {
     /// Simulated events.
     events,
     /// Answers that reached their client.
@@ -144,6 +155,18 @@ coverage! {
     quarantines,
     /// Faults that a step of a move set off.
     faults_at_steps,
+    /// Agents that ended and were dropped.
+    ended,
+    /// Nodes that left.
+    left,
+    /// Hosts that gave up their agents, because they did not reach the data group.
+    resigned,
+    /// Requests that were refused, because a session had expired.
+    expired,
+    /// Moves that the scheduler began by choice.
+    moves_by_choice,
+    /// Global agents that a region began to run.
+    adoptions,
 }
 
 impl Coverage {
@@ -157,14 +180,26 @@ impl Coverage {
                 Decision::Quarantined(_) => &mut self.quarantines,
                 Decision::Refuted(_) => &mut self.refutations,
                 Decision::Confirmed(_) => &mut self.confirmations,
-                Decision::Placed { role: Role::Holder, epoch, choice, .. } if *epoch > Epoch(1) => {
+                Decision::Placed { role: Role::Holder, epoch, choice, .. } if epoch.parts().1 > 1 => {
                     self.promotions += u64::from(matches!(choice, Choice::Promoted(_)));
                     &mut self.recoveries
                 }
                 Decision::Pending(..) => &mut self.pending,
                 Decision::Resumed(..) => &mut self.moves_done,
                 Decision::Aborted(..) => &mut self.moves_aborted,
-                Decision::Up(..) | Decision::Placed { .. } | Decision::Reported(..) => return,
+                Decision::Done(Chore::Drop(_)) => &mut self.ended,
+                Decision::Departed(_, Departure::Left) => &mut self.left,
+                Decision::Resigned(_) => &mut self.resigned,
+                Decision::Adopted(..) => &mut self.adoptions,
+                Decision::Rebalanced(..) => &mut self.moves_by_choice,
+                Decision::Up(..)
+                | Decision::Placed { .. }
+                | Decision::Reported(..)
+                | Decision::Ended(_)
+                | Decision::Upgraded(_)
+                | Decision::Released(_)
+                | Decision::Done(Chore::Ban(_))
+                | Decision::Departed(_, Departure::Leaving) => return,
             },
         };
         *counter += 1;
@@ -174,6 +209,9 @@ impl Coverage {
 /// Runs a script until an invariant breaks or the cluster has settled after the last fault.
 #[must_use]
 pub fn run(script: &Script, options: &Options) -> Report {
+    if !script.regions.is_empty() {
+        return regions::run(script, options);
+    }
     let mut world = world::World::new(script, options);
     world.run_until(Time(u64::MAX));
     world.report()
@@ -184,11 +222,18 @@ pub fn run(script: &Script, options: &Options) -> Report {
 pub fn shrink(mut script: Script, options: &Options) -> Script {
     let broken = |script: &Script| run(script, options).violation.map(|violation| violation.invariant);
     let Some(invariant) = broken(&script) else { return script };
-    for place in (0..script.steps.len()).rev() {
-        let step = script.steps.remove(place);
-        if broken(&script) != Some(invariant) {
-            script.steps.insert(place, step);
+    for level in 0..=script.regions.len() {
+        for place in (0..steps(&mut script, level).len()).rev() {
+            let step = steps(&mut script, level).remove(place);
+            if broken(&script) != Some(invariant) {
+                steps(&mut script, level).insert(place, step);
+            }
         }
     }
     script
+}
+
+/// The steps of a region, or with zero the script's own.
+fn steps(script: &mut Script, region: usize) -> &mut Vec<(script::When, script::Action)> {
+    script.regions.get_mut(region.wrapping_sub(1)).map_or(&mut script.steps, |region| &mut region.steps)
 }

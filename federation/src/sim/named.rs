@@ -1,4 +1,4 @@
-//! The written scripts: four examples, and the witness of each rule.
+//! The written scripts: the examples, and the witness of each rule.
 //!
 //! All begin alike. n1 to n3 vote in both groups and host nothing. n4 to n6 host, one in each zone. The counter a1 runs
 //! on n4, with one client that writes and one that reads.
@@ -8,6 +8,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Invariant, PROGRAM};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
+use crate::data::MAX_SESSIONS;
 use crate::node::Step;
 use crate::rules::Rule;
 use crate::types::{AgentId, Resources, Zone};
@@ -15,11 +16,13 @@ use crate::types::{AgentId, Resources, Zone};
 pub(super) const SOURCE: NodeId = NodeId(4);
 pub(super) const TARGET: NodeId = NodeId(5);
 const AGENT: AgentId = AgentId(1);
+const GLOBAL: AgentId = AgentId::global(1);
 const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
-pub const EXAMPLES: [&str; 4] = ["host-lost", "zone-lost", "live-move", "target-lost"];
+pub const EXAMPLES: [&str; 8] =
+    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns", "split-region"];
 
 /// The example of this name, or the witness of the rule of this name.
 #[must_use]
@@ -35,6 +38,10 @@ pub fn script(name: &str) -> Option<Script> {
         "target-lost" => {
             with([live, (When::Step(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
         }
+        "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
+        "agent-ends" => with([at(3_000, Action::End(AGENT))]),
+        "host-returns" => host_returns(),
+        "split-region" => three_regions([disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)))]),
         _ => witness(name.parse().ok()?).0,
     })
 }
@@ -64,7 +71,9 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         }
         Rule::LeaseFromSend => {
             let late = delay(3_000, VOTERS, &[4], Traffic::Views, 2_500, 6_000);
-            (with([cut(3_000, Traffic::Probes, 6_000), late]), Invariant::OneReader)
+            // A write would show the host that it is fenced.
+            let clients = vec![(AGENT, 1_000_000)];
+            (Script { clients, ..with([cut(3_000, Traffic::Probes, 6_000), late]) }, Invariant::OneReader)
         }
         Rule::ClockPerRead => (with([pause(3_000, SOURCE, 5_000)]), Invariant::OneReader),
         Rule::ConfirmByIndex => {
@@ -94,6 +103,58 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
         Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
         Rule::TokenProof => (with([at(2_000, Action::Join { stolen: true })]), Invariant::Invited),
+        Rule::DropLast => (end_during_start(), Invariant::Linearizable),
+        Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
+        Rule::DrainFirst => {
+            (with([cut(3_000, Traffic::Views, 1_500), at(3_100, Action::Leave(SOURCE))]), Invariant::OneReader)
+        }
+        Rule::NoDataResigns => {
+            (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Data, FOREVER))]), Invariant::Progress)
+        }
+        Rule::AskBeforeResign => {
+            let outage = disturb(3_000, fault(VOTERS, &[1, 2, 3, 4, 5, 6], Traffic::Data, millis(8_000)));
+            // A node reaches itself through any cut, so other nodes vote in the cluster group.
+            let cluster_voters = [4, 5, 6].map(NodeId).into();
+            (
+                Script { cluster_voters, promise: Some(Promise::Unsuspected(SOURCE)), ..with([outage]) },
+                Invariant::Steady,
+            )
+        }
+        Rule::ExpireSafely => {
+            let deaf = lose(3_000, &[4], &[0], Traffic::Any, 2_000);
+            (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
+        }
+        Rule::BanInData => (with([at(3_000, Action::Quarantine(SOURCE))]), Invariant::Banned),
+        Rule::NoRushBack => (host_returns(), Invariant::Restraint),
+        Rule::SchedulerVersion => {
+            let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
+            (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
+        }
+        Rule::RegionLease => {
+            let split = disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)));
+            (three_regions([split]), Invariant::OneReader)
+        }
+        Rule::ReleaseFirst => {
+            (unheard(Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::StopStart)), Invariant::OneReader)
+        }
+        Rule::RegionOutlivesGateway => (unheard(Action::Crash(NodeId(1), millis(10))), Invariant::OneReader),
+        Rule::MirrorByIndex => {
+            let late = delay(1_400, &[1], &[1], Traffic::Commands, 4_000, 1_200);
+            (
+                three_regions([late, at(3_500, Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::Live))]),
+                Invariant::Progress,
+            )
+        }
+        Rule::SilentRegionIsSuspect => {
+            let mut script = three_regions([]);
+            script.regions[0].steps =
+                VOTERS.iter().map(|voter| at(3_000, Action::Crash(NodeId(*voter), FOREVER))).collect();
+            (script, Invariant::Progress)
+        }
+        Rule::DecideByLog => {
+            let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
+            (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
+        }
     }
 }
 
@@ -109,32 +170,77 @@ fn late_quiesce() -> Script {
     ])
 }
 
+/// The host restarts, and the next holder is slow to reach the data group. The agent ends between its `Acquire` and its
+/// load, and it does not hear of that.
+fn end_during_start() -> Script {
+    let script = with([
+        delay(3_000, &[4, 5], VOTERS, Traffic::Data, 250, 3_000),
+        at(3_000, Action::Crash(SOURCE, millis(100))),
+        disturb(3_250, fault(&[4, 5], VOTERS, Traffic::Views, millis(1_500))),
+        at(3_720, Action::End(AGENT)),
+    ]);
+    // One of the readers comes before the writer's record is fenced.
+    Script { clients: [(AGENT, 0)].into_iter().chain([(AGENT, 1_000_000); 5]).collect(), ..script }
+}
+
+/// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.
+fn host_returns() -> Script {
+    let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
+    with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
+}
+
+/// Three regions that begin like any other script. The global counter g1 runs in the first.
+fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    Script {
+        founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
+        latency: (millis(10), millis(20)),
+        agents: vec![Spec { data: Vec::new(), ..agent(1) }],
+        clients: vec![(GLOBAL, 0), (GLOBAL, 1_000_000)],
+        regions: (2..5).map(|seed| Script { seed, ..calm() }).collect(),
+        ..with(steps)
+    }
+}
+
+/// The global agent's host hears nothing of its region while this happens. The second region stands by.
+fn unheard(action: Action) -> Script {
+    let mut script = three_regions([at(3_100, action)]);
+    script.regions[0].steps = vec![disturb(3_000, fault(&[4, 5, 6], VOTERS, Traffic::Views, millis(1_800)))];
+    script.agents[0].replicas = 2;
+    Script { clients: vec![(GLOBAL, 1_000_000); 4], ..script }
+}
+
 /// The common beginning, without steps.
-pub(super) fn calm() -> Script {
+pub(crate) fn calm() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
     Script {
         seed: 1,
         founders: (0..6).map(|place| (Zone(place % 3 + 1), room(if place < 3 { 0 } else { 2 }))).collect(),
         cluster_voters: voters.clone(),
         data_voters: voters,
+        edges: Vec::new(),
         topology: None,
         latency: (millis(1), millis(5)),
         loss_ppm: 0,
         drift: false,
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        old: Nodes(0),
+        directory: false,
+        sessions: MAX_SESSIONS,
         steps: Vec::new(),
         promise: None,
+        regions: Vec::new(),
     }
 }
 
 /// The room for so many agents.
-pub(super) fn room(agents: u32) -> Resources {
+#[must_use]
+pub fn room(agents: u32) -> Resources {
     Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
 }
 
 /// A counter whose data is on n4.
-pub(super) fn agent(number: u32) -> Spec {
+pub(crate) fn agent(number: u32) -> Spec {
     Spec {
         name: format!("counter-{number}"),
         program: PROGRAM.into(),

@@ -5,8 +5,9 @@ use core::fmt::{self, Display, Formatter};
 use quorumscope_core::types::{NodeId, Span};
 
 use super::script::{Action, Disturbance, FOREVER, Nodes, Traffic};
-use crate::cluster::{AbortCause, Choice, Decision, Fact, Mode, Refusal, Role};
+use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Mode, Refusal, Role};
 use crate::detector::{Cause, Verdict};
+use crate::join::Departure;
 use crate::node::{Event, Step};
 use crate::scheduler::Explanation;
 
@@ -42,6 +43,13 @@ impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
+            Self::Restart(node) => write!(f, "{node} starts again"),
+            Self::Cut(zones) => {
+                let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
+                write!(f, "the network cuts {} off from the other zones", names.join(" and "))
+            }
+            Self::Heal => f.write_str("the network heals"),
+            Self::Start { .. } => f.write_str("the operator starts an agent"),
             Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),
             Self::Disturb(fault) => fault.fmt(f),
             Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
@@ -57,6 +65,10 @@ impl Display for Action {
             Self::Quarantine(node) => write!(f, "the operator puts {node} in quarantine"),
             Self::Join { stolen: false } => f.write_str("a new node asks to join"),
             Self::Join { stolen: true } => f.write_str("a new node asks to join, with a token whose secret it lacks"),
+            Self::End(agent) => write!(f, "the operator ends {agent}"),
+            Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
+            Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
+            Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }
     }
 }
@@ -97,6 +109,7 @@ impl Display for Verdict {
                 )
             }
             Cause::NoLease => write!(f, "{node} answers {by}, but has had no lease for twice a lease's length"),
+            Cause::RegionSilent => write!(f, "{node} has had no answer from its region for twice a lease's length"),
         }
     }
 }
@@ -141,6 +154,24 @@ impl Display for Decision {
                 };
                 write!(f, "{agent} stays, in {epoch}: {why}")
             }
+            Self::Ended(agent) => write!(f, "{agent} has ended"),
+            Self::Done(chore) => write!(f, "the data group knows that {chore}"),
+            Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
+            Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
+            Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
+            Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
+            Self::Adopted(agent, epoch) => write!(f, "the region runs {agent}, in the global {epoch}"),
+            Self::Released(agent) => write!(f, "the region gives up {agent}"),
+            Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
+        }
+    }
+}
+
+impl Display for Chore {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ban(node) => write!(f, "{node} is in quarantine"),
+            Self::Drop(agent) => write!(f, "{agent} has ended"),
         }
     }
 }
@@ -166,6 +197,7 @@ impl Display for Event {
             Self::Judged(verdict) => write!(f, "reaches a verdict: {verdict}"),
             Self::Heard(verdict) => write!(f, "hears the verdict of {} on {}", verdict.by, verdict.node),
             Self::FoundDead => f.write_str("learns that it is down, and drops its copies"),
+            Self::Stranded => f.write_str("drops its copies: the data group answers only other nodes"),
             Self::Refused(refusal) => write!(f, "is refused: {refusal}"),
             Self::Began(agent, step) => write!(f, "begins step {} for {agent}: {step}", *step as u8 + 1),
             Self::Serving(agent, epoch, seq) => write!(f, "serves {agent} in {epoch}, after {seq}"),

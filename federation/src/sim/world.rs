@@ -15,22 +15,26 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use super::check::{Checker, Invariant};
 use super::clients::Client;
 use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::script::{Action, Disturbance, Promise, Script, Traffic, When};
+use super::network::Network;
+use super::regions::{ABROAD, Border, gateway};
+use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
 use crate::cluster::{ClusterGroup, Health, Refusal, Role};
 use crate::data::DataGroup;
 use crate::detector::Probe;
-use crate::join::Genesis;
+use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
-use crate::types::{decode, encode};
+use crate::types::{Resources, Version, Zone, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
 pub(super) const OUTSIDE: NodeId = NodeId(0);
 /// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
-const PATIENCE: Span = Span::from_secs(90);
+pub(super) const PATIENCE: Span = Span::from_secs(90);
 /// How often the world looks whether the run is over.
-const REVIEW: Span = Span::from_millis(250);
+pub(super) const REVIEW: Span = Span::from_millis(250);
+/// Steps come before the other events of their time. So a step that is added during a run acts like one of the script.
+const AFTER_STEPS: u64 = 1 << 32;
 
 #[derive(Debug)]
 pub(super) enum Due {
@@ -44,9 +48,9 @@ pub(super) enum Due {
 }
 
 #[derive(Debug)]
-pub(super) struct World<'a> {
-    pub script: &'a Script,
-    pub options: &'a Options,
+pub(super) struct World {
+    pub script: Script,
+    pub options: Options,
     pub genesis: Genesis,
     pub now: Time,
     pub rng: Rng,
@@ -57,6 +61,11 @@ pub(super) struct World<'a> {
     pub steps: Vec<Option<(When, Action)>>,
     /// Each disturbance with its end.
     pub disturbances: Vec<(Disturbance, Time)>,
+    /// The nodes that have not been upgraded.
+    pub old: Nodes,
+    /// The zones that are cut off.
+    pub cuts: Vec<Zones>,
+    pub border: Border,
     /// The end of the last fault.
     pub calm: Time,
     pub coverage: Coverage,
@@ -70,19 +79,24 @@ pub(super) struct World<'a> {
     free_slots: Vec<usize>,
     queued: u64,
     outbox: Outbox,
-    settled: bool,
+    pub settled: bool,
+    /// Whether the run goes on after the cluster has settled.
+    pub endless: bool,
 }
 
-impl<'a> World<'a> {
-    pub fn new(script: &'a Script, options: &'a Options) -> Self {
+impl World {
+    pub fn new(script: &Script, options: &Options) -> Self {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
+        let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
         let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
+        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        let chunk = if script.seed.is_multiple_of(2) { 64 } else { 200 };
         let mut world = Self {
-            script,
-            options,
+            script: script.clone(),
+            options: options.clone(),
             genesis,
             now: Time(0),
             rng: Rng::new(script.seed, 1),
@@ -90,11 +104,17 @@ impl<'a> World<'a> {
             clients: Vec::new(),
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
-                Observed::Data(DataGroup::new(options.rules), observer.clone()),
+                Observed::Data(
+                    DataGroup::new(options.rules).with_sessions(script.sessions).with_chunks(chunk),
+                    observer.clone(),
+                ),
             ],
             observer,
-            steps: script.steps.iter().copied().map(Some).collect(),
+            steps: Vec::new(),
             disturbances: Vec::new(),
+            old: script.old,
+            cuts: Vec::new(),
+            border: Border::default(),
             calm: Time(0),
             coverage: Coverage::default(),
             lines: Vec::new(),
@@ -102,22 +122,21 @@ impl<'a> World<'a> {
             queue: BinaryHeap::new(),
             slots: Vec::new(),
             free_slots: Vec::new(),
-            queued: 0,
+            queued: AFTER_STEPS,
             outbox: Outbox::default(),
             settled: false,
+            endless: false,
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
-        for (place, (When::At(time) | When::Step(_, _, time), _)) in script.steps.iter().enumerate() {
-            world.at(*time, Due::Step(place));
-        }
-        world.add_clients();
+        script.steps.iter().for_each(|step| world.add_step(*step));
+        script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
         world.at(Time(1_500_000), Due::Review);
         world
     }
 
     /// Runs until this time, the first violation, or the end of the run.
     pub fn run_until(&mut self, end: Time) {
-        while !self.settled
+        while (self.endless || !self.settled)
             && self.observer.borrow().checker.broken.is_none()
             && let Some(&Reverse((time, _, slot))) = self.queue.peek()
             && time <= end
@@ -127,6 +146,7 @@ impl<'a> World<'a> {
             (self.now, self.coverage.events) = (time, self.coverage.events + 1);
             match self.slots[slot].take() {
                 Some(Due::Packet(_, OUTSIDE, packet)) => self.on_outside(packet),
+                Some(Due::Packet(from, to, packet)) if to.0 > ABROAD => self.export(from, to, packet),
                 Some(Due::Packet(from, to, packet)) => self.on_node(to, Some((from, packet))),
                 Some(Due::Wake(node)) => self.on_node(node, None),
                 Some(Due::Start(node)) => self.start(node),
@@ -138,25 +158,58 @@ impl<'a> World<'a> {
         }
     }
 
+    /// The time of its next event.
+    pub fn next_time(&self) -> Option<Time> {
+        self.queue.peek().map(|Reverse((time, ..))| *time)
+    }
+
     pub fn report(mut self) -> Report {
         let checker = &mut self.observer.borrow_mut().checker;
         self.coverage.records = checker.records();
         let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
-        Report { violation, ended: self.now, digest: checker.digest(), coverage: self.coverage, lines: self.lines }
+        Report {
+            violation,
+            ended: self.now,
+            digest: checker.digest(),
+            coverage: self.coverage,
+            lines: self.lines,
+            regions: Vec::new(),
+        }
+    }
+
+    pub fn add_step(&mut self, step: (When, Action)) {
+        let (place, (When::At(time) | When::Step(_, _, time), _)) = (self.steps.len(), step);
+        self.steps.push(Some(step));
+        self.enqueue(time.max(self.now), place as u64, Due::Step(place));
     }
 
     pub fn at(&mut self, time: Time, due: Due) {
+        self.queued += 1;
+        self.enqueue(time, self.queued, due);
+    }
+
+    fn enqueue(&mut self, time: Time, order: u64, due: Due) {
         let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.slots.len() - 1
         });
         self.slots[slot] = Some(due);
-        self.queued += 1;
-        self.queue.push(Reverse((time, self.queued, slot)));
+        self.queue.push(Reverse((time, order, slot)));
     }
 
     pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
         self.machines.get_mut((node.0 as usize).checked_sub(1)?)
+    }
+
+    /// The zone and the capacity of a node. A node that has joined is like the last founder.
+    pub fn site(&self, node: NodeId) -> Option<(Zone, Resources)> {
+        self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
+    }
+
+    /// Whether a cut lies between two nodes.
+    pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
+        self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
     }
 
     pub fn note(&mut self, line: Line) {
@@ -167,35 +220,41 @@ impl<'a> World<'a> {
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        if self.crosses(to, &packet) {
+            return self.export(from, to, packet);
+        }
         if from == to {
             return self.at(self.now + Span(50), Due::Packet(from, to, packet));
         }
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
-        let mut arrival = self.now + self.rng.span(self.script.latency);
-        for (fault, _) in self.disturbances.iter().filter(|(_, end)| self.now < *end) {
-            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
-            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic(&packet)) {
-                let Some(delay) = fault.delay else { return };
-                arrival = arrival + delay;
-            }
+        if self.are_apart(from, to) {
+            return;
         }
-        if self.now < self.calm && self.rng.chance_ppm(self.script.loss_ppm.saturating_mul(2)) {
-            if self.rng.below(2) == 0 {
-                return;
-            }
-            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+        let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
+        let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
+        let Some((arrival, echo)) = network.arrival(&mut self.rng, gateway(from), gateway(to), traffic(&packet)) else {
+            return;
+        };
+        if let Some(echo) = echo {
             self.at(echo, Due::Packet(from, to, packet.clone()));
         }
         self.at(arrival, Due::Packet(from, to, packet));
     }
 
     fn start(&mut self, node: NodeId) {
-        let (now, seed, blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+        let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
+        if let [Observed::Cluster(group, _), _] = &mut blank {
+            group.program = program;
+        }
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
         (machine.paused, machine.wake) = ((now, false), Some(now));
+        let mut process = machine.node.take().map(|process| self.connect(node, process));
+        process.iter_mut().for_each(|process| process.program = program);
+        self.machine(node).into_iter().for_each(|machine| machine.node = process.take());
         self.at(now, Due::Wake(node));
     }
 
@@ -285,7 +344,7 @@ impl<'a> World<'a> {
 
     fn review(&mut self) {
         self.spawn();
-        if self.now >= self.calm && self.steps.iter().all(Option::is_none) {
+        if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
             match self.unsettled() {
                 None => self.settled = true,
                 Some(what) => self.observer.borrow_mut().checker.require(
@@ -298,14 +357,23 @@ impl<'a> World<'a> {
         self.at(self.now + REVIEW, Due::Review);
     }
 
+    /// An endless run may keep a cut or lose a majority for good. The cluster then owes no progress.
+    pub fn is_excused(&self) -> bool {
+        let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
+        let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        self.endless && !(whole && self.cuts.is_empty())
+    }
+
     /// The first thing that keeps the run from ending.
-    fn unsettled(&self) -> Option<String> {
+    pub fn unsettled(&self) -> Option<String> {
         let cluster = &self.observer.borrow().checker.cluster;
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
             let life = machine.node.as_ref().map(crate::node::Node::life);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
-            if machine.gone || admission.is_some_and(|admission| admission.quarantined) {
+            let left = cluster.roster.departure(id) == Some(Departure::Left);
+            if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
                 if member.health != Health::Down {
                     return Some(format!("{id} is gone, and the log does not say so"));
                 }
@@ -319,8 +387,13 @@ impl<'a> World<'a> {
         {
             return Some(format!("the move of {id} does not end"));
         }
+        if let Some(chore) = cluster.chores.first() {
+            return Some(format!("the data group does not learn that {chore}"));
+        }
         // The checker has seen to it that no node fits a pending agent.
-        let pending = |client: &Client| cluster.agents.get(&client.agent).is_some_and(|agent| agent.holder().is_none());
+        let pending = |client: &Client| {
+            cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
+        };
         let waiting =
             self.clients.iter().find(|client| client.served.is_none_or(|began| began < self.calm) && !pending(client));
         waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
@@ -334,7 +407,9 @@ fn traffic(packet: &Packet) -> Traffic {
         Packet::Told(Group::Data, _) => Traffic::Data,
         Packet::Ask(ask) if !ask.read => Traffic::Commands,
         Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint) => Traffic::Views,
-        Packet::Node(Message::Rumours(_) | Message::Request(_) | Message::Told { .. })
+        Packet::Node(
+            Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
+        )
         | Packet::Raft(..)
         | Packet::Reply(..) => Traffic::Any,
     }

@@ -3,8 +3,10 @@
 //! No test asserts a time. On a loaded machine an election can happen at any moment, and the tests allow for that.
 
 mod chaos;
+mod federation;
 mod logs;
 mod operations;
+mod shards;
 mod shipped;
 
 use std::path::{Path, PathBuf};
