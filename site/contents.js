@@ -23,7 +23,7 @@ const sections = {
   "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named("operating", "agents", "node-configuration", "rest", "monitoring", "storage", "node-performance"),
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
-  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "map", "traps"),
+  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "map", "traps"),
   Reference: [
     ...named("scenarios", "trace-files", "formats"),
     generated.catalogue(),
