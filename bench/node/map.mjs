@@ -1,49 +1,40 @@
 // Measures the frames of map.html with 200 nodes: `node bench/node/map.mjs`, after `cargo xtask page`.
 //
-// A frame lasts from the start of its animation callback to the first task after it. That covers the simulation, the
-// scripts, style, layout and paint on the main thread. It leaves out rasterisation, which other threads do.
-// The page spreads a burst of events over several frames, so the table also has the speed that the run has kept.
+// A frame is the task of the main thread that runs the animation callback. It covers the simulation, the scripts, style,
+// layout and paint, but not rasterisation, which other threads do. Chromium's trace gives its length and its processor
+// time, which differ on a busy machine. The page spreads bursts over frames, so the table also has the run's speed.
 
 import { DIST, launch, newTab, serve } from "../../package/element/test/harness.mjs";
 
-/** Each case runs at the speed of real time, from 4 s of simulated time on. A failed zone is down after 14 s. */
+/** Each case runs at the speed of real time, from 4 s of simulated time to its end. A failed zone is down by 20 s. */
 const CASES = [
-  ["calm", 10_000, () => {}],
-  ["a zone of 40 nodes fails", 20_000, async (page) => {
+  ["calm", 10, () => {}],
+  ["a zone of 40 nodes fails", 22, async (page) => {
     await page.locator('[data-pick="z4"]').click();
     await page.getByRole("button", { name: "Fail the zone" }).click();
   }],
 ];
 
-function timeFrames() {
-  const request = requestAnimationFrame;
-  window.frameTimes = [];
-  window.requestAnimationFrame = (callback) =>
-    request((now) => {
-      const [start, { port1, port2 }] = [performance.now(), new MessageChannel()];
-      callback(now);
-      const script = performance.now() - start;
-      port1.onmessage = () => (frameTimes.push([performance.now() - start, script]), port1.close());
-      port2.postMessage(null);
-    });
-}
-
-function record(end) {
-  frameTimes.length = 0;
-  document.getElementById("play").click();
-  const now = () => parseFloat(document.getElementById("clock").textContent) * 1000;
+/** Runs in the page. Returns simulated seconds per real second. */
+function playUntil(end) {
+  const now = () => parseFloat(document.getElementById("clock").textContent);
   const [from, started] = [now(), performance.now()];
-  const result = () => ({ frames: frameTimes, speed: (now() - from) / (performance.now() - started) });
-  return new Promise((resolve) => setInterval(() => now() >= end && resolve(result()), 500));
+  document.getElementById("play").click();
+  const speed = () => ((now() - from) * 1000) / (performance.now() - started);
+  return new Promise((resolve) => setInterval(() => now() >= end && resolve(speed()), 500));
 }
 
-// An isolated page has a finer clock.
-const ISOLATED = { "Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Embedder-Policy": "require-corp" };
-const [browser, site] = await Promise.all([launch(), serve(DIST, () => ISOLATED)]);
+function framesOf({ traceEvents }) {
+  const callbacks = traceEvents.filter(({ name }) => name === "FireAnimationFrame");
+  const [{ pid, tid }] = callbacks;
+  const tasks = traceEvents.filter((it) => it.pid === pid && it.tid === tid && it.name === "ThreadControllerImpl::RunTask");
+  return tasks.filter(({ ts, dur }) => callbacks.some((callback) => callback.ts >= ts && callback.ts < ts + dur));
+}
+
+const [browser, site] = await Promise.all([launch(), serve(DIST)]);
 const rows = {};
 for (const [name, end, act] of CASES) {
   const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
-  await page.addInitScript(timeFrames);
   await page.goto(`${site.url}/map.html`);
   await page.selectOption("#speed", "1");
   await page.uncheck("#slow input");
@@ -54,9 +45,18 @@ for (const [name, end, act] of CASES) {
   });
   await page.locator('#map[data-pace="paused"] [data-pick="n200"]').waitFor();
   await act(page);
-  const { frames, speed } = await page.evaluate(record, end);
-  const at = (share, column = 0) => Number(frames.map((it) => it[column]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1].toFixed(1));
-  rows[name] = { frames: frames.length, "median (ms)": at(0.5), "p99 (ms)": at(0.99), "longest (ms)": at(1), "p99 of scripts (ms)": at(0.99, 1), speed: Number(speed.toFixed(2)) };
+  await browser.startTracing(page, { categories: ["devtools.timeline", "toplevel"] });
+  const speed = await page.evaluate(playUntil, end);
+  const frames = framesOf(JSON.parse(await browser.stopTracing()));
+  const ms = (field, share) => Math.round(frames.map((it) => it[field]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1] / 100) / 10;
+  rows[name] = {
+    frames: frames.length,
+    "median (ms)": ms("dur", 0.5),
+    "p99 (ms)": ms("dur", 0.99),
+    "processor: median": ms("tdur", 0.5),
+    "processor: p99": ms("tdur", 0.99),
+    speed: Number(speed.toFixed(2)),
+  };
   if (page.messages.length > 0) throw new Error(page.messages.join("\n"));
   await page.close();
 }

@@ -116,12 +116,12 @@ export class Picture {
       ${bands.map((band, index) => `<button class="region" data-pick="r${index + 1}" style="${box(band)}"></button>`).join("")}
       ${zones.map((zone) => `<div class="zone" style="${box(zone)}"><button data-pick="z${zone.id}"></button></div>`).join("")}
       <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/></svg>
-      <svg class="routes" aria-hidden="true"><path/></svg>
+      <svg class="routes" aria-hidden="true"><path class="route"/></svg>
       ${zones.map(group).join("")}`;
     const all = (selector) => [...this.root.querySelectorAll(selector)];
     this.sites = all(".site").sort((a, b) => a.dataset.pick.slice(1) - b.dataset.pick.slice(1));
     [this.zones, this.bands] = [all(".zone"), all(".region")];
-    [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".routes path"), new Map()];
+    [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".route"), new Map()];
     if (focused) this.element(focused)?.focus();
   }
 
