@@ -5,6 +5,7 @@
 //! the region's log, as a [`Mirror`]. The region places them like its own.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use quorumscope_core::types::LogIndex;
 use serde::{Deserialize, Serialize};
@@ -63,9 +64,9 @@ impl ClusterGroup {
             self.end(id);
         }
         for (id, (epoch, program, need)) in agents {
-            if !self.state.agents.contains_key(&id) {
+            if let Entry::Vacant(place) = self.state.agents.entry(id) {
                 let spec = Spec { program, need, replicas: 1, ..Spec::default() };
-                self.state.agents.insert(id, Agent { spec, epoch: epoch.in_region(), ..Agent::default() });
+                place.insert(Agent { spec, epoch: epoch.in_region(), ..Agent::default() });
                 self.state.due.insert((Want::Holder, id));
                 self.decisions.push(Decision::Adopted(id, epoch));
             }
