@@ -32,7 +32,7 @@ const sections = {
     "node-performance",
   ),
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
-  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "map", "traps"),
+  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "map", "traps"),
   Reference: [
     ...named("scenarios", "trace-files", "formats"),
     generated.catalogue(),
