@@ -223,6 +223,9 @@ impl Client {
         };
         let answer =
             timeout(CONNECT_TIMEOUT, ask).await.map_err(|_| "no answer in time")?.map_err(|e| e.to_string())?;
+        if answer.status() == StatusCode::NOT_FOUND {
+            return Err("it is no ordinary node: try `federation status` or `shards show`".into());
+        }
         let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
         status.ok_or_else(|| format!("it answered {}", answer.status()))
     }

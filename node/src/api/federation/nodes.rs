@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Command, Health, Refusal, Role};
-use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions};
+use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions, Roster};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{Kind, Resources};
 use serde::Deserialize;
@@ -136,7 +136,33 @@ impl Api {
 
     pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
         let Remove { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
-        self.decide(&command(node)).await?;
+        let quarantines = matches!(command(node), Command::Quarantine(_));
+        if quarantines {
+            self.catch_up().await?;
+            self.look(move |_, cluster| keep_majority(&cluster.roster, node)).await?;
+        }
+        if let Err(problem) = self.decide(&command(node)).await {
+            // A client repeats the request if it got no answer.
+            let is_done = self.look(move |_, cluster| {
+                let member = cluster.roster.members().get(&node);
+                Ok(member.is_some_and(|it| if quarantines { it.quarantined } else { it.departure.is_some() }))
+            });
+            if !is_done.await? {
+                return Err(problem);
+            }
+        }
         Ok(body::json(&json!({ "node": node.to_string() })))
     }
+}
+
+/// A voter in quarantine ends its process, and no node can take its place.
+fn keep_majority(roster: &Roster, node: NodeId) -> Result<(), Problem> {
+    let voters = roster.members().iter().filter(|(_, it)| it.applicant.profile.kind == Kind::Voter);
+    let remaining = voters.clone().filter(|(voter, it)| **voter != node && !it.quarantined).count();
+    if remaining > voters.count() / 2 {
+        return Ok(());
+    }
+    let detail =
+        format!("without {node} the voters would lose their majority for good: keep it, or start a new federation");
+    Err(Problem::conflict("refused", detail))
 }

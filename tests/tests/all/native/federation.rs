@@ -61,7 +61,7 @@ fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart
         move_to(&cluster, name, host(&cluster, name) % 3 + 1);
     }
     let before = counter.increment();
-    assert!(insist(&cluster, "agent why own").contains("holder"));
+    eventually("`why` names the holder", || insist(&cluster, "agent why own").contains("holder").then_some(()));
 
     let killed = host(&cluster, "own");
     cluster.kill(&[killed]);
@@ -102,15 +102,21 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
         cluster.start(node);
         move_to(&cluster, "own", node);
         counter.increment();
-        let redirected = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
-        assert_eq!(redirected.unwrap().status, 307);
+        eventually("a node without a vote redirects", || {
+            let reply = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
+            reply.ok().filter(|reply| reply.status == 307)
+        });
 
         insist(&cluster, &format!("federation {command} n{node}"));
         assert!(!cluster.await_exit(node).success());
         assert!(cluster.log(node).contains("join the machine as a new node"));
         assert_eq!(counter.increment()["host"], "n1");
         assert_eq!(status(&cluster)["nodes"][usize::from(node) - 1]["health"], health);
+        // A client whose answer was lost asks again.
+        cluster.run(&format!("federation {command} n{node} --timeout 60s"));
     }
+    let last_voter = cluster.try_run("federation quarantine n1 --timeout 60s");
+    assert!(last_voter.is_err_and(|refusal| refusal.contains("lose their majority")));
 }
 
 #[test]
@@ -130,7 +136,9 @@ fn each_wrong_invitation_gets_its_own_sentence() {
         (good, "n2 has used this token already"),
         (invite(&cluster, "--no-host"), "the token does not grant the permissions"),
     ] {
-        let refusal = join(&cluster, 3, &invitation).unwrap_err();
+        let refusal = eventually("the outcome is known", || {
+            Some(join(&cluster, 3, &invitation).unwrap_err()).filter(|error| !error.contains("outcome is unknown"))
+        });
         assert!(refusal.starts_with(&format!("quorumscope: {sentence}")) && refusal.lines().count() == 1, "{refusal}");
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
