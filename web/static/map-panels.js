@@ -112,14 +112,14 @@ export function guide(state, rules) {
     ${setup.questions.length > 0 ? question(state) : welcome}${expectations}`;
 }
 
-function question({ setup: { questions }, frame, page, picks, altered }) {
+function question({ setup: { questions }, frame, page, picks, altered, following }) {
   const [it, picked, answer] = [questions[page], picks[page], frame.answers[page]];
   const settled = answer !== null || frame.time >= it.by;
   const verdict = (index) => settled && (index === answer ? "ok" : index === picked && "bad");
   const choice = (words, index) => html`<button data-do="predict" data-with="${index}" class="${verdict(index)}"
     aria-pressed="${String(index === picked)}" aria-disabled="${String(picked !== undefined)}">${words}</button>`;
   const heading = answer === null ? "No choice came true" : answer === picked ? "You were right" : `The run says: ${it.choices[answer]}`;
-  const next = page + 1 < questions.length ? ["nextQuestion", "Next question"] : ["nextLesson", "Next lesson"];
+  const next = page + 1 < questions.length ? ["nextQuestion", "Next question"] : ["nextLesson", following ? "Next lesson" : "Go to free play"];
   const result = html`<div class="why" id="answer"><h2>${heading}</h2>
     <p>${altered || answer === null ? "This run differs from the lesson's. The log says what has happened." : it.why}</p></div>
     <div class="actions"><button class="primary" data-do="${next[0]}">${next[1]}</button></div>`;
@@ -149,7 +149,7 @@ function key(shapes) {
   const rows = [
     [shape("voter"), "A voter keeps the two logs: cluster and data. The crown leads the cluster."],
     [shape("observer"), "An observer has no vote and hosts agents."],
-    [shape("edge"), "An edge node does so near the clients."],
+    [shape("edge"), "An edge node hosts agents near the clients."],
     [shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${shapes.observer}"/>`), "φ fills while a node is silent. Lines show who probes whom."],
     [chip("holder"), "An agent, with its count."],
     [chip("standby"), "A standby, ready to take over."],
@@ -198,9 +198,9 @@ function inspectArea({ frame, layout, selected }, zones) {
 function inspectAgent({ run, layout }, agent) {
   const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
   const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
-  const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option>n${at + 1}</option>`);
+  const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option value="n${at + 1}">to n${at + 1}</option>`);
   const actions = html`<div class="actions">
-    <span class="pick"><select id="target" aria-label="Move it to"><option value="">any</option>${targets}</select></span>
+    <span class="pick"><select id="target" aria-label="Move it to"><option value="">to any</option>${targets}</select></span>
     <span class="pick"><select id="mode" aria-label="How it moves"><option>live</option><option>stop-start</option></select></span>
     <button data-do="move" data-with="a${agent.id}">Move</button>${button("End", `end = "a${agent.id}"`, true)}</div>`;
   const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;
@@ -220,6 +220,6 @@ function judgement({ scores, others, filtered }) {
   const heads = ["node", "data", "zone", "affinity", "room", "sum"].map((name) => html`<th scope="col">${name}</th>`);
   return html`${scores.length > 0 && html`<table class="scores"><caption>The scores when n${scores[0][0]} got its copy</caption><thead><tr>${heads}</tr></thead><tbody>${scores.map(row)}</tbody></table>`}
     ${scores.some(([, points]) => points[4] > 0) && html`<p class="quiet">* Its zone has a copy already, which outweighs any sum.</p>`}
-    ${others > 0 && html`<p class="quiet">${others} more fit, and none is better. The lowest number breaks a tie.</p>`}
+    ${others > 0 && html`<p class="quiet">${others === 1 ? "One more node fits, and is no better" : `${others} more nodes fit, and none is better`}. The lowest number breaks a tie.</p>`}
     ${filtered.map(([reason, nodes]) => html`<p class="quiet">${sentence(reason.replace(/^(is|has) /, ""))}: ${some(nodes)}</p>`)}`;
 }

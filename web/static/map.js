@@ -44,6 +44,8 @@ const state = {
   picks: [],
   /** Whether the run is no longer the one that its questions were written for. */
   altered: false,
+  /** The text of the next lesson, if there is one. */
+  following: undefined,
   /** The scenario and the time before each action. */
   undo: [],
 };
@@ -71,6 +73,7 @@ function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}
   $("seed").value = setup.seed;
   const [name, original] = [...lessons].find(([, lesson]) => titleOf(lesson) === setup.name) ?? ["", text];
   $("scenario").value = name;
+  state.following = [...lessons.values()][[...lessons.keys()].indexOf(name) + 1];
   state.altered = text !== original || state.undo.length > 0;
   tell(null);
   return true;
@@ -139,7 +142,7 @@ async function follow(fragment) {
   if (fragment.length > 1) {
     try {
       const { text, at } = await readLink(fragment, lessons, maxBytes);
-      if (load(text, { at, refusal })) return;
+      if (load(text, { at, refusal })) return showTab("guide");
     } catch (error) {
       tell(refusal + error.message);
     }
@@ -234,6 +237,7 @@ function draw(now, slow) {
   if (answered || (frame.violation && !before?.violation)) {
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
+    if (document.activeElement.matches(".choices button")) $("lesson").querySelector(".primary")?.focus();
   }
   drawLog(frame.log, now);
   drawTransport(frame, slow);
@@ -312,10 +316,7 @@ const COMMANDS = {
     Object.assign(state, { page: state.page + 1, playing: true });
     $("guide").scrollTop = 0;
   },
-  nextLesson() {
-    const names = [...lessons.keys()];
-    begin(lessons.get(names[names.indexOf($("scenario").value) + 1]) ?? sandbox(12));
-  },
+  nextLesson: () => begin(state.following ?? sandbox(12)),
   witness: () => begin(witness($("rule").value)),
   without: () => change("without", JSON.stringify([...new Set([...state.setup.without, $("rule").value])])),
   allRules: () => change("without", null),

@@ -89,6 +89,7 @@ inTab("on a phone a finger drags an agent, and the run judges a prediction", asy
   await page.selectOption("#scenario", "split-region");
   await button(page, "Yes, its host is healthy").click();
   await page.getByRole("heading", { name: "The run says: No, they wait" }).waitFor();
+  assert.equal(await page.evaluate(() => document.activeElement.textContent), "Next question");
   await button(page, "Next question").click();
   await button(page, "Answers marked as stale").click();
   await page.getByRole("heading", { name: "You were right" }).waitFor();
