@@ -18,7 +18,7 @@ function named(...names) {
 }
 
 const sections = {
-  "Learn and teach": [...named("index", "teaching", "picture", "misconceptions"), generated.glossary()],
+  "Learn and teach": [...named("index", "teaching", "picture", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
   "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named(
@@ -32,7 +32,7 @@ const sections = {
     "node-performance",
   ),
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
-  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "map", "traps"),
+  Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "traps"),
   Reference: [
     ...named("scenarios", "trace-files", "formats"),
     generated.catalogue(),
