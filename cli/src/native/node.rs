@@ -82,9 +82,6 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
         () = &mut stop => return Ok(()),
         started = Daemon::start(config) => started.map_err(|error| failure(&data, &error))?,
     };
-    // The allocator asks for transparent huge pages. They load a long log faster, but they keep freed memory resident.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
     tokio::select! {
         () = stop => {}
         fact = daemon.failure() => return Err(Failure::environment(format!("the node stopped: {fact}"))),
