@@ -1,8 +1,8 @@
 // Measures the frames of map.html with 200 nodes: `node bench/node/map.mjs`, after `cargo xtask page`.
 //
-// A frame is the task of the main thread that runs the animation callback. It covers the simulation, the scripts, style,
-// layout and paint, but not rasterisation, which other threads do. Chromium's trace gives its length and its processor
-// time, which differ on a busy machine. The page spreads bursts over frames, so the table also has the run's speed.
+// A frame is all that the main thread does from one animation callback to the next: the engine's answer, the scripts,
+// style, layout, paint and garbage collection. Other threads simulate and rasterise. Chromium's trace gives each task's
+// length and its processor time, which differ on a busy machine. The table also has the speed that the run has kept.
 
 import { DIST, launch, newTab, serve } from "../../package/element/test/harness.mjs";
 
@@ -27,8 +27,14 @@ function playUntil(end) {
 function framesOf({ traceEvents }) {
   const callbacks = traceEvents.filter(({ name }) => name === "FireAnimationFrame");
   const [{ pid, tid }] = callbacks;
-  const tasks = traceEvents.filter((it) => it.pid === pid && it.tid === tid && it.name === "ThreadControllerImpl::RunTask");
-  return tasks.filter(({ ts, dur }) => callbacks.some((callback) => callback.ts >= ts && callback.ts < ts + dur));
+  const tasks = traceEvents.filter((it) => it.pid === pid && it.tid === tid && it.name === "ThreadControllerImpl::RunTask" && it.dur);
+  const frames = [];
+  for (const { ts, dur, tdur = 0 } of tasks.sort((a, b) => a.ts - b.ts)) {
+    if (callbacks.some((callback) => callback.ts >= ts && callback.ts < ts + dur)) frames.push({ dur: 0, tdur: 0 });
+    const frame = frames.at(-1);
+    if (frame) Object.assign(frame, { dur: frame.dur + dur, tdur: frame.tdur + tdur });
+  }
+  return frames.slice(0, -1);
 }
 
 const [browser, site] = await Promise.all([launch(), serve(DIST)]);
@@ -53,6 +59,7 @@ for (const [name, end, act] of CASES) {
     frames: frames.length,
     "median (ms)": ms("dur", 0.5),
     "p99 (ms)": ms("dur", 0.99),
+    "max (ms)": ms("dur", 1),
     "processor: median": ms("tdur", 0.5),
     "processor: p99": ms("tdur", 0.99),
     speed: Number(speed.toFixed(2)),

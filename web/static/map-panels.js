@@ -195,7 +195,7 @@ function inspectArea({ frame, layout, selected }, zones) {
   return [html`<h2 class="name">${selected} <small>${word}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
 }
 
-function inspectAgent({ run, layout }, agent) {
+function inspectAgent({ why, layout }, agent) {
   const holder = agent.copies.find(([, role]) => role === "holder")?.[0];
   const facts = values([["count", agent.count], ["epoch", agent.epoch], ["writes", agent.writes ?? "no client"], ["reads", agent.reads ?? "no client"]]);
   const targets = layout.sites.map(({ room }, at) => room > 0 && html`<option value="n${at + 1}">to n${at + 1}</option>`);
@@ -204,11 +204,11 @@ function inspectAgent({ run, layout }, agent) {
     <span class="pick"><select id="mode" aria-label="How it moves"><option>live</option><option>stop-start</option></select></span>
     <button data-do="move" data-with="a${agent.id}">Move</button>${button("End", `end = "a${agent.id}"`, true)}</div>`;
   const title = html`<h2 class="name"><span class="hued" data-hue="${hue(agent.id)}">a${agent.id}</span> <small>${holder ? `agent on n${holder}` : "agent without a host"}</small></h2>`;
-  return [html`${title}${facts}`, actions, reasons(JSON.parse(run.why(agent.id)), holder)];
+  return [html`${title}${facts}`, actions, why.agent === agent.id ? reasons(why, holder) : ""];
 }
 
 function reasons(why, holder) {
-  if (!why?.here) return "";
+  if (!why.here) return "";
   const moved = why.moved.length > 0 && html`<div class="why" id="why-moved"><h2>Why did it move?</h2><ol class="entries">${why.moved.map(entry)}</ol></div>`;
   return html`<div class="why" id="why-here"><h2>${holder ? "Why is it here?" : "Why has it no host?"}</h2>
     <p>${sentence(why.here.text)}.</p>${why.judgement && judgement(why.judgement)}</div>${moved}`;

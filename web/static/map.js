@@ -1,7 +1,5 @@
-// Runs map.html: the state, the clock and the input. The engine is the crate map/.
+// Runs map.html: the state, the clock and the input. The engine runs in map-worker.js.
 
-import init, { Run, catalogue, sandbox, witness } from "./map_engine.js";
-import { install } from "./map-agent.js";
 import { readLink, writeLink } from "./map-link.js";
 import * as panels from "./map-panels.js";
 import { Picture, SHAPES } from "./map-picture.js";
@@ -9,11 +7,8 @@ import { Picture, SHAPES } from "./map-picture.js";
 const SIZES = [6, 12, 24, 48, 100, 200];
 /** The speed while a move or a recovery takes its quick steps. */
 const SLOW_MOTION = 1 / 32;
-/** A frame that seeks simulates for this long. A frame that plays counts no more real time than this. */
-const SLICE_MS = 40;
-/** A frame that plays simulates for this long and draws. While the run lags, every second frame only simulates. */
-const PLAY_MS = 2.2;
-const CATCH_UP_MS = 4.5;
+/** The engine simulates for this long before it reports. A frame that plays counts no more than twice this real time. */
+const SLICE_MS = 28;
 const MAX_LAG_MS = 1000;
 const MAX_ENTRIES = 120;
 /** The live region speaks at most this often. */
@@ -27,10 +22,13 @@ const picture = new Picture($("picture"));
 let lessons, rules, maxBytes;
 
 const state = {
-  run: null,
+  /** The scenario, with a step for each action. */
+  text: "",
   setup: null,
   layout: null,
+  /** The run's present instant, and why the selected agent is where it is. */
   frame: null,
+  why: null,
   /** The name of a node, zone, region or agent. */
   selected: null,
   mode: "live",
@@ -50,70 +48,97 @@ const state = {
   undo: [],
 };
 
+// The engine
+
+const worker = new Worker(new URL("map-worker.js", import.meta.url), { type: "module" });
+let [turns, onAnswer, failure] = [Promise.resolve(), () => {}, null];
+worker.onmessage = ({ data }) => onAnswer(data);
+worker.onerror = ({ message = "map-worker.js did not load" }) => onAnswer((failure = { error: message }));
+
+/** Runs a task after all earlier ones. Only such a task may call the engine, so none sees a run that is half changed. */
+function inTurn(task) {
+  turns = turns.then(task).catch((error) => tell(error.message)).then(redraw);
+}
+
+/** Calls the engine, and takes the run's state from its answer. `onResult` runs in between. */
+async function call(name, values = [], onResult = () => {}) {
+  const agent = state.selected?.[0] === "a" ? Number(state.selected.slice(1)) : 0;
+  const { error, result, frame, why } = failure ?? await new Promise((resolve) => {
+    onAnswer = resolve;
+    worker.postMessage([name, agent, ...values]);
+  });
+  if (error) throw new Error(error);
+  onResult(result);
+  if (frame) take(JSON.parse(frame), { agent, ...JSON.parse(why) });
+  return result;
+}
+
+function take(frame, why) {
+  const before = state.frame;
+  Object.assign(state, { frame, why, layout: frame.layout ?? state.layout });
+  const answered = before?.answers[state.page] === null && frame.answers[state.page] !== null;
+  if (answered && state.goal === null) state.playing = false;
+  hasOutcome ||= answered || (frame.violation && !before?.violation);
+  takeLog(frame.log);
+}
+
 // Runs
 
-/** Begins a run. If the text is no scenario, it says so after `refusal`, keeps the old run, and returns false. */
-function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}) {
-  let run;
-  try {
-    run = new Run(text);
-  } catch (error) {
-    tell(refusal + error.message);
-    return false;
-  }
-  state.run?.free();
-  const setup = JSON.parse(run.setup());
-  const goal = Math.max(at, setup.start);
-  const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
-  Object.assign(state, { run, setup, goal, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
-  if (!keep) Object.assign(state, { selected: null, undo: [] });
-  backlog = [];
-  $("entries").replaceChildren();
-  $("marks").replaceChildren();
-  $("seed").value = setup.seed;
-  const [name, original] = [...lessons].find(([, lesson]) => titleOf(lesson) === setup.name) ?? ["", text];
-  $("scenario").value = name;
-  state.following = [...lessons.values()][[...lessons.keys()].indexOf(name) + 1];
-  state.altered = text !== original || state.undo.length > 0;
-  tell(null);
-  return true;
+/** Begins a run. If the text is no scenario, it throws an error that begins with `refusal`, and keeps the old run. */
+async function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}) {
+  const onSetup = (json) => {
+    const setup = JSON.parse(json);
+    const goal = Math.max(at, setup.start);
+    const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
+    Object.assign(state, { text, setup, goal, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
+    if (!keep) Object.assign(state, { selected: null, undo: [] });
+    backlog = [];
+    $("entries").replaceChildren();
+    $("marks").replaceChildren();
+    $("seed").value = setup.seed;
+    const [name, original] = [...lessons].find(([, lesson]) => titleOf(lesson) === setup.name) ?? ["", text];
+    $("scenario").value = name;
+    state.following = [...lessons.values()][[...lessons.keys()].indexOf(name) + 1];
+    state.altered = text !== original || state.undo.length > 0;
+    tell(null);
+  };
+  await call("load", [text], onSetup).catch((error) => Promise.reject(new Error(refusal + error.message)));
 }
 
 /** Begins a run that the user has chosen. One without questions plays at once. */
-function begin(text, options) {
-  if (!load(text, options)) return;
+async function begin(text, options) {
+  await load(text, options);
   state.playing = state.setup.questions.length === 0;
   showTab("guide");
   $("guide").scrollTop = 0;
-  remember();
+  await remember();
 }
+
+const sandbox = (size = 12) => call("sandbox", [size]);
 
 /** Runs the scenario again with another value of a key, or without the key. */
 function change(key, value) {
-  const rest = state.run.text().replace(new RegExp(`^${key} *=.*\\n?`, "m"), "");
-  begin(value === null ? rest : `${key} = ${value}\n${rest}`);
+  const rest = state.text.replace(new RegExp(`^${key} *=.*\\n?`, "m"), "");
+  return begin(value === null ? rest : `${key} = ${value}\n${rest}`);
 }
 
-function act(step) {
-  if (state.frame?.over) return tell("this run is over: undo an action, or go back in time");
-  const before = { text: state.run.text(), at: state.run.now() };
-  try {
-    state.run.act(step);
-  } catch (error) {
-    return tell(error.message);
-  }
-  const unheard = /^(move|quarantine)/.test(step) && state.frame?.leaders[0] === null;
-  tell(unheard ? "the cluster has no leader, so nobody takes this command" : null);
-  state.undo.push(before);
-  state.altered = true;
-  state.clock = state.run.now();
-  remember();
+async function act(step) {
+  const { over, time, leaders } = state.frame;
+  if (over) return tell("this run is over: undo an action, or go back in time");
+  await call("act", [step], (text) => {
+    const unheard = /^(move|quarantine)/.test(step) && leaders[0] === null;
+    tell(unheard ? "the cluster has no leader, so nobody takes this command" : null);
+    state.undo.push({ text: state.text, at: time });
+    Object.assign(state, { text, altered: true });
+  });
+  state.clock = state.frame.time;
+  await remember();
 }
 
 const move = (agent, to) => act(`move = { agent = "${agent}", ${to ? `to = "${to}", ` : ""}mode = "${state.mode}" }`);
 
-function seek(at) {
-  if (at < state.run.now()) load(state.run.text(), { at, playing: state.playing, keep: true });
+async function seek(at) {
+  if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
   else state.goal = at;
 }
 
@@ -122,41 +147,38 @@ const barrier = () => state.setup.questions[state.picks.length]?.at ?? Infinity;
 
 /** Lets the run pass the question at which it waits: first the guide turns to it, then it is skipped. */
 function pass() {
-  if (state.run.now() < barrier()) return;
+  if (state.frame.time < barrier()) return;
   if (state.page < state.picks.length) state.page = state.picks.length;
   else state.picks.push(-1);
 }
 
-let links = 0;
-
 /** Puts the run into the address. */
 async function remember() {
-  const [text, turn] = [state.run.text(), ++links];
-  const lesson = [...lessons].find(([, it]) => it === text)?.[0];
-  const fragment = lesson ? `#lesson=${lesson}` : await writeLink(text, state.goal ?? state.run.now());
-  if (turn === links) history.replaceState(null, "", fragment);
+  const lesson = [...lessons].find(([, it]) => it === state.text)?.[0];
+  history.replaceState(null, "", lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.goal ?? state.frame.time));
 }
 
 async function follow(fragment) {
-  const refusal = "this link cannot be opened: ";
+  let refusal = null;
   if (fragment.length > 1) {
     try {
       const { text, at } = await readLink(fragment, lessons, maxBytes);
-      if (load(text, { at, refusal })) return showTab("guide");
+      await load(text, { at });
+      return showTab("guide");
     } catch (error) {
-      tell(refusal + error.message);
+      refusal = `this link cannot be opened: ${error.message}`;
     }
   }
-  if (state.run) return;
-  const said = notice;
-  load(sandbox(12), { playing: !matchMedia("(prefers-reduced-motion: reduce)").matches });
-  tell(said);
+  if (!state.frame) await load(await sandbox(), { playing: !matchMedia("(prefers-reduced-motion: reduce)").matches });
+  tell(refusal);
 }
 
 // Frames
 
 const written = new WeakMap();
-let [requested, hasDrawn, lastFrame, lastAloud, notice, unspoken] = [false, false, 0, 0, null, null];
+let [requested, advancing, lastFrame, lastAloud, unspoken, drawnSetup] = [false, false, 0, 0, null, null];
+/** Whether a question has got its answer, or an invariant has broken, since the last frame. */
+let hasOutcome = false;
 /** The entries of the log that are not shown yet. */
 let backlog = [];
 
@@ -172,7 +194,6 @@ function write(element, content) {
 }
 
 function tell(text) {
-  notice = text;
   write($("notice"), text ? panels.notice(text) : "");
 }
 
@@ -184,78 +205,75 @@ function redraw() {
 function onFrame(now) {
   const slow = $("slow").control.checked && state.frame?.hurried;
   const speed = Math.min(Number($("speed").value), slow ? SLOW_MOTION : Infinity);
-  requested = false;
-  const catchesUp = hasDrawn && state.clock - state.run.now() > 1;
-  if (state.goal !== null) hurry();
-  else if (state.playing) play(speed, now - lastFrame, catchesUp ? CATCH_UP_MS : PLAY_MS);
-  [lastFrame, hasDrawn] = [now, !(catchesUp && state.playing)];
-  if (hasDrawn) draw(now, slow && state.playing);
-  if (state.playing || state.goal !== null) redraw();
+  if (state.playing && state.goal === null) {
+    const clock = state.clock + Math.min(now - lastFrame, 2 * SLICE_MS) * speed;
+    state.clock = Math.min(clock, barrier(), state.frame.time + MAX_LAG_MS);
+  }
+  [requested, lastFrame] = [false, now];
+  draw(now, slow && state.playing);
+  if (!state.playing && state.goal === null) return;
+  if (!advancing) inTurn(advance);
+  advancing = true;
+  redraw();
 }
 
-/** Simulates towards a time, for about `budget` ms of real time. Returns whether the run goes on. */
-function runUntil(end, budget) {
-  const [{ run }, deadline] = [state, performance.now() + budget];
-  do {
-    if (!run.runUntil(Math.min(end, run.now() + 1))) return false;
-  } while (run.now() + 1 <= end && performance.now() < deadline);
-  return true;
-}
-
-function hurry() {
-  const goal = Math.min(state.goal, barrier());
-  if (!runUntil(goal, SLICE_MS) || state.run.now() >= goal) state.goal = null;
-  state.clock = state.run.now();
-}
-
-function play(speed, elapsed, budget) {
-  const ms = Math.min(elapsed, SLICE_MS) * speed;
-  state.clock = Math.min(state.clock + ms, barrier(), state.run.now() + MAX_LAG_MS);
-  if (!runUntil(state.clock, budget * Math.max(1, speed)) || state.run.now() >= barrier()) state.playing = false;
+/** Lets the engine simulate one slice: towards the goal, or else up to the clock. */
+async function advance() {
+  const seeks = state.goal !== null;
+  const end = seeks ? Math.min(state.goal, barrier()) : state.clock;
+  try {
+    if (seeks || state.playing) await call("runUntil", [end, SLICE_MS]);
+  } catch (error) {
+    Object.assign(state, { playing: false, goal: null });
+    throw error;
+  } finally {
+    advancing = false;
+  }
+  const { time, over } = state.frame;
+  if (seeks) Object.assign(state, { clock: time, goal: over || time >= end ? null : state.goal });
+  else if (over || time >= barrier()) state.playing = false;
 }
 
 function draw(now, slow) {
-  const [before, frame] = [state.frame, JSON.parse(state.run.frame())];
-  state.frame = frame;
-  if (frame.layout) {
-    state.layout = frame.layout;
-    picture.layOut(frame.layout, state.setup.regions);
-  }
-  if (frame.nodes.length !== before?.nodes.length) {
-    const sizes = [...new Set([...SIZES, frame.nodes.length])].sort((a, b) => a - b);
+  const { frame, layout } = state;
+  const sites = picture.layout?.sites.length;
+  if (layout !== picture.layout) picture.layOut(layout, state.setup.regions);
+  if (layout.sites.length !== sites) {
+    const sizes = [...new Set([...SIZES, layout.sites.length])].sort((a, b) => a - b);
     write($("size"), html`${sizes.map((size) => html`<option>${size}</option>`)}`);
-    [$("size").value, $("topology").value] = [frame.nodes.length, state.layout.topology];
   }
-  const answered = before?.answers[state.page] === null && frame.answers[state.page] !== null;
-  if (answered && state.goal === null) state.playing = false;
+  if (state.setup !== drawnSetup || layout.sites.length !== sites) [$("size").value, $("topology").value] = [layout.sites.length, layout.topology];
+  drawnSetup = state.setup;
   picture.draw(frame, state.selected, state.playing);
   write($("invariants"), panels.invariants(frame));
   write($("procedure"), panels.procedure(state));
   write($("lesson"), panels.guide(state, rules));
   panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
   if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
-  if (answered || (frame.violation && !before?.violation)) {
+  if (hasOutcome) {
+    hasOutcome = false;
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
     if (document.activeElement.matches(".choices button")) $("lesson").querySelector(".primary")?.focus();
   }
-  drawLog(frame.log, now);
+  drawLog(now);
   drawTransport(frame, slow);
 }
 
-function drawLog(log, now) {
-  // Text is slow to lay out, so a playing run shows one new entry in a frame.
+function takeLog(log) {
   backlog = [...backlog, ...log].slice(-MAX_ENTRIES);
+  const times = new Set(log.filter(({ kind }) => kind === "action").map(({ time }) => time));
+  if (times.size > 0) $("marks").insertAdjacentHTML("beforeend", html`${[...times].map((time) => html`<i style="--at:${time}"></i>`)}`);
+  const refusal = log.findLast(({ kind }) => kind === "refusal");
+  if (refusal && state.goal === null) tell(refusal.text);
+  unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
+}
+
+function drawLog(now) {
+  // Text is slow to lay out, so a playing run shows one new entry in a frame.
   const shown = backlog.splice(0, state.playing && state.goal === null ? 1 : MAX_ENTRIES);
   if (shown.length > 0) $("entries").insertAdjacentHTML("afterbegin", html`${shown.reverse().map(panels.entry)}`);
   while ($("entries").childElementCount > MAX_ENTRIES) $("entries").lastElementChild.remove();
-  if (log.length > 0) {
-    const times = new Set(log.filter(({ kind }) => kind === "action").map(({ time }) => time));
-    if (times.size > 0) $("marks").insertAdjacentHTML("beforeend", html`${[...times].map((time) => html`<i style="--at:${time}"></i>`)}`);
-    const refusal = log.findLast(({ kind }) => kind === "refusal");
-    if (refusal && state.goal === null) tell(refusal.text);
-    unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
-  }
   if (unspoken && (now - lastAloud > ALOUD_MS || !state.playing)) [$("aloud").textContent, lastAloud, unspoken] = [unspoken, now, null];
 }
 
@@ -286,24 +304,28 @@ function showTab(tab) {
 function select(name) {
   state.selected = name;
   if (name) showTab("inspector");
+  // Each answer of the engine has the reasons of the selected agent.
+  if (name?.[0] === "a") inTurn(() => call("runUntil", [0, 0]));
 }
 
 /** What a button does, by its id or its `data-do`. */
 const COMMANDS = {
   play() {
     if (!state.playing) pass();
-    state.clock = state.run.now();
+    state.clock = state.frame.time;
     state.playing = !state.playing;
   },
-  step() {
+  async step() {
     pass();
-    state.run.step(Math.min(barrier(), state.run.now() + 1000));
-    Object.assign(state, { playing: false, clock: state.run.now() });
+    state.playing = false;
+    await call("step", [Math.min(barrier(), state.frame.time + 1000)]);
+    state.clock = state.frame.time;
   },
-  undo() {
+  async undo() {
+    if (state.undo.length === 0) return;
     const { text, at } = state.undo.pop();
-    load(text, { at, keep: true });
-    remember();
+    await load(text, { at, keep: true });
+    await remember();
   },
   finish: () => seek(state.frame.end),
   move: (agent) => move(agent, $("target").value),
@@ -313,16 +335,17 @@ const COMMANDS = {
     state.playing = true;
   },
   nextQuestion() {
+    if (state.page + 1 >= state.setup.questions.length) return;
     Object.assign(state, { page: state.page + 1, playing: true });
     $("guide").scrollTop = 0;
   },
-  nextLesson: () => begin(state.following ?? sandbox(12)),
-  witness: () => begin(witness($("rule").value)),
+  nextLesson: async () => begin(state.following ?? (await sandbox())),
+  witness: async () => begin(await call("witness", [$("rule").value])),
   without: () => change("without", JSON.stringify([...new Set([...state.setup.without, $("rule").value])])),
   allRules: () => change("without", null),
   open: () => $("file").click(),
   save() {
-    const href = URL.createObjectURL(new Blob([state.run.text()], { type: "application/toml" }));
+    const href = URL.createObjectURL(new Blob([state.text], { type: "application/toml" }));
     Object.assign(document.createElement("a"), { href, download: "federation.toml" }).click();
     URL.revokeObjectURL(href);
   },
@@ -340,23 +363,26 @@ const COMMANDS = {
 
 /** What a changed field does, by its id. */
 const FIELDS = {
-  scenario: ({ value }) => begin(lessons.get(value) ?? sandbox(12)),
-  size: ({ value }) => begin(sandbox(Number(value))),
+  scenario: async ({ value }) => begin(lessons.get(value) ?? (await sandbox())),
+  size: async ({ value }) => begin(await sandbox(Number(value))),
   topology({ value }) {
     $("topology").value = state.layout.topology;
-    change("topology", `"${value}"`);
+    return change("topology", `"${value}"`);
   },
   seed: ({ value }) => (/^\d+$/.test(value) ? change("seed", Number(value)) : tell("a seed is a whole number, such as 7")),
   rule: ({ value }) => ($("rule-says").textContent = rules.get(value)),
   mode: ({ value }) => (state.mode = value),
   seek: ({ value }) => seek(Number(value)),
-  async file(field) {
-    const [file] = field.files;
-    if (file) begin(await file.slice(0, maxBytes + 1).text(), { refusal: `the file ${file.name} cannot be opened: ` });
-    field.value = "";
-    redraw();
+  async file({ file }) {
+    $("file").value = "";
+    if (file) await begin(await file.slice(0, maxBytes + 1).text(), { refusal: `the file ${file.name} cannot be opened: ` });
   },
 };
+
+function onChange({ target: { id, value, files } }) {
+  const field = { value, file: files?.[0] };
+  inTurn(() => FIELDS[id]?.(field));
+}
 
 function onClick({ target, detail }) {
   const button = target.closest("button");
@@ -365,9 +391,9 @@ function onClick({ target, detail }) {
     select(pick);
     // From the keyboard, a selection leads on to its actions. Escape leads back.
     if (detail === 0) (draw(lastFrame), $("actions").querySelector("button, select")?.focus());
-  } else if (step) act(step);
+  } else if (step) inTurn(() => act(step));
   else if (tab) showTab(tab);
-  else if (button) COMMANDS[command]?.(argument);
+  else if (button) inTurn(() => COMMANDS[command]?.(argument));
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }
 
@@ -379,8 +405,8 @@ function onKey(event) {
     select(null);
     tell(null);
   } else if (key in ARROWS && target.matches(".site")) picture.walk(target, ARROWS[key]);
-  else if (key === " " && !target.matches("button, select, input")) COMMANDS.play();
-  else if (key === "." && !target.matches("select, input")) COMMANDS.step();
+  else if (key === " " && !target.matches("button, select, input")) inTurn(COMMANDS.play);
+  else if (key === "." && !target.matches("select, input")) inTurn(COMMANDS.step);
   else return;
   event.preventDefault();
 }
@@ -405,7 +431,10 @@ function onPointerDown(down) {
     chip.style.transform = `translate(${dx}px, ${dy}px)`;
     aim(picture.nodeAt(clientX, clientY));
   });
-  listen("pointerup", () => target && (select(chip.dataset.pick), move(chip.dataset.pick, `n${target}`), redraw()));
+  listen("pointerup", () => {
+    const [agent, to] = [chip.dataset.pick, target];
+    if (to) (select(agent), inTurn(() => move(agent, `n${to}`)));
+  });
   listen("lostpointercapture", () => {
     chip.classList.remove("dragged");
     chip.style.transform = "";
@@ -423,8 +452,8 @@ function stored(use) {
 }
 
 async function start() {
-  await Promise.all([init(), install("counter", "map-counter.wasm")]);
-  const [named, sentences, bytes] = JSON.parse(catalogue());
+  const module = await WebAssembly.compileStreaming(fetch("map_engine_bg.wasm"));
+  const [named, sentences, bytes] = JSON.parse(await call("start", [module]));
   [lessons, rules, maxBytes] = [new Map(named), new Map(sentences), bytes];
   const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${titleOf(text)}</option>`;
   write($("scenario"), html`<option value="">Free play</option>${named.map(lesson)}`);
@@ -435,12 +464,12 @@ async function start() {
   $("map").hidden = false;
   draw(0);
 
-  const on = (type, listener) => addEventListener(type, async (event) => (await listener(event), redraw()));
+  const on = (type, listener) => addEventListener(type, (event) => (listener(event), redraw()));
   on("click", onClick);
   on("keydown", onKey);
   on("pointerdown", onPointerDown);
-  on("change", ({ target }) => FIELDS[target.id]?.(target));
-  on("hashchange", () => follow(location.hash));
+  on("change", onChange);
+  on("hashchange", () => inTurn(() => follow(location.hash)));
   new ResizeObserver(() => state.frame && (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
   redraw();
 }
