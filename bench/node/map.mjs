@@ -1,6 +1,6 @@
 // Measures the frames of map.html with 200 nodes: `node bench/node/map.mjs`, after `cargo xtask page`.
 //
-// A frame is all that the main thread does from one animation callback to the next: the engine's answer, the scripts,
+// A frame is all that the main thread does from the start of one frame to the next: the engine's answer, the scripts,
 // style, layout, paint and garbage collection. Other threads simulate and rasterise. Chromium's trace gives each task's
 // length and its processor time, which differ on a busy machine. The table also has the speed that the run has kept.
 
@@ -25,12 +25,14 @@ function playUntil(end) {
 }
 
 function framesOf({ traceEvents }) {
-  const callbacks = traceEvents.filter(({ name }) => name === "FireAnimationFrame");
-  const [{ pid, tid }] = callbacks;
-  const tasks = traceEvents.filter((it) => it.pid === pid && it.tid === tid && it.name === "ThreadControllerImpl::RunTask" && it.dur);
+  const thread = ({ pid, tid }) => `${pid} ${tid}`;
+  const begins = ({ args }) => args?.src_func === "ScheduledActionSendBeginMainFrame";
+  const tasks = traceEvents.filter((it) => it.name === "ThreadControllerImpl::RunTask" && it.dur);
+  const main = thread(tasks.findLast(begins));
   const frames = [];
-  for (const { ts, dur, tdur = 0 } of tasks.sort((a, b) => a.ts - b.ts)) {
-    if (callbacks.some((callback) => callback.ts >= ts && callback.ts < ts + dur)) frames.push({ dur: 0, tdur: 0 });
+  for (const task of tasks.filter((it) => thread(it) === main).sort((a, b) => a.ts - b.ts)) {
+    const { dur, tdur = 0 } = task;
+    if (begins(task)) frames.push({ dur: 0, tdur: 0 });
     const frame = frames.at(-1);
     if (frame) Object.assign(frame, { dur: frame.dur + dur, tdur: frame.tdur + tdur });
   }
@@ -51,7 +53,7 @@ for (const [name, end, act] of CASES) {
   });
   await page.locator('#map[data-pace="paused"] [data-pick="n200"]').waitFor();
   await act(page);
-  await browser.startTracing(page, { categories: ["devtools.timeline", "toplevel"] });
+  await browser.startTracing(page, { categories: ["toplevel"] });
   const speed = await page.evaluate(playUntil, end);
   const frames = framesOf(JSON.parse(await browser.stopTracing()));
   const ms = (field, share) => Math.round(frames.map((it) => it[field]).sort((a, b) => a - b)[Math.ceil(frames.length * share) - 1] / 100) / 10;

@@ -1,16 +1,10 @@
 // Draws zones, nodes, links and agents. `arrange` is the geometry. A `Picture` keeps its elements from frame to frame
 // and touches only those that change.
 
+import { paintNode, palette } from "./map-node.js";
 import { hue, nodeWords, roleWords } from "./map-panels.js";
 
 const KINDS = ["voter", "observer", "edge"];
-/** Outlines in a box from −50 to 50. Each begins at the top, where its gauge begins to fill. */
-export const SHAPES = {
-  voter: "M0-40a40 40 0 0 1 0 80a40 40 0 0 1 0-80",
-  observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
-  edge: "M0-43 37-21.5V21.5L0 43-37 21.5V-21.5Z",
-};
-const MARKS = { on: "", crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
 /** The gauge is full at this φ, in tenths. */
 const DOUBT = 80;
 
@@ -85,6 +79,7 @@ function ifChanged(element, look, update) {
   }
 }
 
+const screenLook = () => `${document.documentElement.dataset.theme} ${devicePixelRatio}`;
 const copiesOf = ({ copies }) => (copies.some(([, role]) => role === "holder") ? copies : [[0, "pending"], ...copies]);
 const box = ({ x, y, width, height }) => `left:${x}px;top:${y}px;width:${width}px;height:${height}px`;
 
@@ -93,11 +88,11 @@ export class Picture {
     this.root = root;
   }
 
-  /** Takes a new layout. Only other sites, or another size, make new elements. */
+  /** Takes a new layout. Only other sites, another size or another theme make new elements. */
   layOut(layout, regions) {
     const { clientWidth: width, clientHeight: height } = this.root;
     [this.layout, this.regions, this.version] = [layout, regions, (this.version ?? 0) + 1];
-    ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height]), () => this.build(width, height));
+    ifChanged(this.root, JSON.stringify([layout.sites, regions, width, height, screenLook()]), () => this.build(width, height));
   }
 
   build(width, height) {
@@ -105,9 +100,7 @@ export class Picture {
     const { zones, bands, nodes, size, roomy, chip } = (this.plan = arrange(sites, this.regions, width, height));
     const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
     const node = ({ kind }, at, area) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
-      style="left:${nodes[at].x - area.x}px;top:${nodes[at].y - area.y}px"><svg viewBox="-50 -50 100 100" aria-hidden="true">
-      <path class="outline" d="${SHAPES[kind]}"/><path class="gauge" pathLength="${DOUBT}" d="${SHAPES[kind]}"/>
-      <path class="mark-over"/></svg><b>${size < 40 && sites.length > 20 ? "" : "n"}${at + 1}</b> <i></i><span></span></button>`;
+      style="left:${nodes[at].x - area.x}px;top:${nodes[at].y - area.y}px">${roomy ? "<span></span>" : ""}</button>`;
     // The browser skips a whole zone when none of its nodes has changed.
     const group = (area) => `<div class="sites" style="${box(area)}">${area.tiers.flat().map((at) => node(sites[at], at, area)).join("")}</div>`;
     this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
@@ -117,11 +110,21 @@ export class Picture {
       ${zones.map((zone) => `<div class="zone" style="${box(zone)}"><button data-pick="z${zone.id}"></button></div>`).join("")}
       <svg class="wires" aria-hidden="true"><path/><path class="severed"/><path class="own-wires"/></svg>
       <svg class="routes" aria-hidden="true"><path class="route"/></svg>
-      ${zones.map(group).join("")}`;
+      ${zones.map(group).join("")}
+      ${zones.map(() => `<canvas aria-hidden="true"></canvas>`).join("")}`;
     const all = (selector) => [...this.root.querySelectorAll(selector)];
     this.sites = all(".site").sort((a, b) => a.dataset.pick.slice(1) - b.dataset.pick.slice(1));
     [this.zones, this.bands] = [all(".zone"), all(".region")];
     [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".route"), new Map()];
+    [this.theme, this.look, this.places] = [palette(), screenLook(), []];
+    all("canvas").forEach((canvas, index) => {
+      // A canvas is sharp only if its pixels are those of the screen.
+      const whole = (length) => Math.round(length * devicePixelRatio) / devicePixelRatio;
+      const area = Object.fromEntries(["x", "y", "width", "height"].map((side) => [side, whole(zones[index][side])]));
+      Object.assign(canvas, { style: box(area), width: Math.round(area.width * devicePixelRatio), height: Math.round(area.height * devicePixelRatio) });
+      const pen = canvas.getContext("2d");
+      for (const at of zones[index].tiers.flat()) this.places[at] = { pen, x: nodes[at].x - area.x, y: nodes[at].y - area.y, size, roomy };
+    });
     if (focused) this.element(focused)?.focus();
   }
 
@@ -141,6 +144,7 @@ export class Picture {
   }
 
   draw(frame, selected, playing) {
+    if (this.look !== screenLook()) this.layOut(this.layout, this.regions);
     const chosen = selected?.[0] === "n" && Number(selected.slice(1));
     frame.nodes.forEach((node, at) => this.drawNode(frame, node, at + 1, chosen === at + 1));
     this.drawAreas(selected);
@@ -158,15 +162,16 @@ export class Picture {
     ifChanged(element, isPlain || `${status}${power}${level}${lease > 0}${first}${second}${chosen}`, () => {
       const { kind, zone } = this.layout.sites[id - 1];
       const words = nodeWords({ kind, status, power, level, leased: lease > 0, leads: [first, second] });
-      const [, gauge, over] = element.firstElementChild.children;
-      const [, name, , label] = element.children;
-      Object.assign(element.dataset, { status, power, leads: first, doubted: level >= 5, plain: words === kind });
+      const name = this.plan.size < 40 && this.sites.length > 20 ? `${id}` : `n${id}`;
+      const place = this.places[id - 1];
+      paintNode(place.pen, this.theme, place, { name, kind, status, power, gauge: level / DOUBT, leads: first });
       element.setAttribute("aria-pressed", chosen);
-      element.setAttribute("aria-label", `Node ${name.textContent} ${words}, in z${zone}`);
-      gauge.style.strokeDasharray = `${level} ${DOUBT}`;
-      const mark = MARKS[power === "on" && first ? "crown" : power];
-      ifChanged(over, mark, () => over.setAttribute("d", mark));
+      element.setAttribute("aria-label", `Node n${id} ${words}, in z${zone}`);
+      const label = element.firstChild;
+      if (!label) return;
       label.textContent = power === "on" ? words : `n${id} ${words}`;
+      const isBad = status === "down" || status === "quarantined";
+      label.dataset.tone = isBad ? "bad" : status === "suspect" || level >= 5 ? "warn" : first || power !== "on" ? "strong" : words === kind ? "plain" : "";
     });
   }
 

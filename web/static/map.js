@@ -1,8 +1,9 @@
 // Runs map.html: the state, the clock and the input. The engine runs in map-worker.js.
 
 import { readLink, writeLink } from "./map-link.js";
+import { SHAPES } from "./map-node.js";
 import * as panels from "./map-panels.js";
-import { Picture, SHAPES } from "./map-picture.js";
+import { Picture } from "./map-picture.js";
 
 const SIZES = [6, 12, 24, 48, 100, 200];
 /** The speed while a move or a recovery takes its quick steps. */
@@ -11,6 +12,8 @@ const SLOW_MOTION = 1 / 32;
 const SLICE_MS = 28;
 const MAX_LAG_MS = 1000;
 const MAX_ENTRIES = 120;
+/** The log consists of blocks, so that a new entry makes the browser paint only the first. */
+const BLOCK_ENTRIES = 8;
 /** The live region speaks at most this often. */
 const ALOUD_MS = 2000;
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
@@ -176,7 +179,7 @@ async function follow(fragment) {
 // Frames
 
 const written = new WeakMap();
-let [requested, advancing, lastFrame, lastAloud, unspoken, drawnSetup] = [false, false, 0, 0, null, null];
+let [requested, advancing, lastFrame, lastAloud, drawn, unspoken, drawnSetup] = [false, false, 0, 0, 0, null, null];
 /** Whether a question has got its answer, or an invariant has broken, since the last frame. */
 let hasOutcome = false;
 /** The entries of the log that are not shown yet. */
@@ -210,7 +213,7 @@ function onFrame(now) {
     state.clock = Math.min(clock, barrier(), state.frame.time + MAX_LAG_MS);
   }
   [requested, lastFrame] = [false, now];
-  draw(now, slow && state.playing);
+  draw(now, slow && state.playing, state.playing && state.goal === null);
   if (!state.playing && state.goal === null) return;
   if (!advancing) inTurn(advance);
   advancing = true;
@@ -234,7 +237,17 @@ async function advance() {
   else if (over || time >= barrier()) state.playing = false;
 }
 
-function draw(now, slow) {
+const PANELS = [
+  () => write($("invariants"), panels.invariants(state.frame)),
+  () => write($("procedure"), panels.procedure(state)),
+  () => write($("lesson"), panels.guide(state, rules)),
+  () => {
+    panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
+    if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
+  },
+];
+
+function draw(now, slow, isFlowing) {
   const { frame, layout } = state;
   const sites = picture.layout?.sites.length;
   if (layout !== picture.layout) picture.layOut(layout, state.setup.regions);
@@ -245,18 +258,16 @@ function draw(now, slow) {
   if (state.setup !== drawnSetup || layout.sites.length !== sites) [$("size").value, $("topology").value] = [layout.sites.length, layout.topology];
   drawnSetup = state.setup;
   picture.draw(frame, state.selected, state.playing);
-  write($("invariants"), panels.invariants(frame));
-  write($("procedure"), panels.procedure(state));
-  write($("lesson"), panels.guide(state, rules));
-  panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
-  if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
+  // While the run plays, the panels take turns.
+  const due = isFlowing && !hasOutcome ? [PANELS[drawn++ % PANELS.length]] : PANELS;
+  due.forEach((drawPanel) => drawPanel());
   if (hasOutcome) {
     hasOutcome = false;
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
     if (document.activeElement.matches(".choices button")) $("lesson").querySelector(".primary")?.focus();
   }
-  drawLog(now);
+  drawLog(now, isFlowing);
   drawTransport(frame, slow);
 }
 
@@ -269,11 +280,14 @@ function takeLog(log) {
   unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
 }
 
-function drawLog(now) {
+function drawLog(now, isFlowing) {
   // Text is slow to lay out, so a playing run shows one new entry in a frame.
-  const shown = backlog.splice(0, state.playing && state.goal === null ? 1 : MAX_ENTRIES);
-  if (shown.length > 0) $("entries").insertAdjacentHTML("afterbegin", html`${shown.reverse().map(panels.entry)}`);
-  while ($("entries").childElementCount > MAX_ENTRIES) $("entries").lastElementChild.remove();
+  const shown = backlog.splice(0, isFlowing ? 1 : MAX_ENTRIES);
+  for (const entry of shown) {
+    if (!($("entries").firstChild?.childElementCount < BLOCK_ENTRIES)) $("entries").prepend(document.createElement("ol"));
+    $("entries").firstChild.insertAdjacentHTML("afterbegin", panels.entry(entry));
+  }
+  while ($("entries").childElementCount > MAX_ENTRIES / BLOCK_ENTRIES + 1) $("entries").lastChild.remove();
   if (unspoken && (now - lastAloud > ALOUD_MS || !state.playing)) [$("aloud").textContent, lastAloud, unspoken] = [unspoken, now, null];
 }
 

@@ -1,0 +1,65 @@
+// Paints one node. Nodes lie on a canvas, because the browser's work for each frame grows with the number of SVG elements.
+
+/** Outlines in a box from −50 to 50. Each begins at the top, where its gauge begins to fill. */
+export const SHAPES = {
+  voter: "M0-40a40 40 0 0 1 0 80a40 40 0 0 1 0-80",
+  observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
+  edge: "M0-43 37-21.5V21.5L0 43-37 21.5V-21.5Z",
+};
+/** The length of each outline. */
+const LENGTHS = { voter: 252, observer: 267, edge: 258 };
+const MARKS = { crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
+const PATHS = Object.fromEntries(Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]));
+/** What the log says about a node: the sign and the colour of its badge, and its outline. */
+const STATUSES = {
+  suspect: ["?", "warn", { stroke: "warn", width: 7, dash: [13, 8] }],
+  down: ["↓", "bad", { fill: "stage", stroke: "faint", dash: [3, 7] }],
+  quarantined: ["!", "bad", { stroke: "bad", width: 7 }],
+  leaving: ["→", "mute"],
+  left: ["→", "mute", { fill: "stage", stroke: "faint", dash: [3, 7] }],
+};
+
+/** The colours and the font of the present theme. */
+export function palette() {
+  const style = getComputedStyle(document.documentElement);
+  const names = ["font", "stage", "raise", "ink", "soft", "mute", "faint", "accent", "bad", "warn"];
+  return Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`)]));
+}
+
+/** Paints over the node at `x`, `y` of a canvas. `size` is its width in pixels, and `gauge` goes from 0 to 1. */
+export function paintNode(pen, theme, { x, y, size, roomy }, { name, kind, status, power, gauge, leads }) {
+  const [sign, badge, judged] = STATUSES[status] ?? [];
+  const line = (path, stroke, lineWidth, dash = [], lineCap = "butt") => {
+    Object.assign(pen, { strokeStyle: theme[stroke], lineWidth, lineCap }).setLineDash(dash);
+    pen.stroke(PATHS[path]);
+  };
+  const fill = (path, colour) => Object.assign(pen, { fillStyle: theme[colour] }).fill(PATHS[path]);
+  const text = (words, colour, weight, pixels, [left, top]) => {
+    const font = `${weight} ${(pixels * 100) / size}px ${theme.font}`;
+    Object.assign(pen, { fillStyle: theme[colour], font, textAlign: "center" }).fillText(words, left, top + (pixels * 36) / size);
+  };
+  pen.setTransform(...[size / 100, 0, 0, size / 100, x, y].map((it) => it * devicePixelRatio));
+  // Nothing reaches out of this box, and the boxes of two nodes do not overlap.
+  pen.clearRect(-70, -78, 140, 140);
+
+  const outline = {
+    ...{ fill: "raise", stroke: roomy ? "soft" : "mute", width: roomy ? 3 : 5 },
+    ...(leads && { stroke: "accent", width: 7 }),
+    ...(power !== "on" && { fill: "stage", stroke: "faint" }),
+    ...judged,
+  };
+  fill(kind, outline.fill);
+  line(kind, outline.stroke, outline.width, outline.dash);
+  if (gauge > 0) line(kind, "warn", roomy ? 11 : 18, [LENGTHS[kind] * gauge, LENGTHS[kind]]);
+  if (power !== "on") line(power, power === "off" ? "bad" : "ink", 6, [], "round");
+  else if (leads) fill("crown", "accent");
+  if (power === "on" && size >= 22) text(name, "ink", roomy ? 660 : 520, Math.max(9, roomy ? size / 4 : Math.min(13, size * 0.32)), [0, 0]);
+  if (sign) {
+    const radius = Math.min(36, Math.max(18, 650 / size));
+    const centre = [64 - radius, radius - 48];
+    pen.beginPath();
+    pen.roundRect(centre[0] - radius, centre[1] - radius, 2 * radius, 2 * radius, status === "quarantined" ? radius / 4 : radius);
+    Object.assign(pen, { fillStyle: theme[badge] }).fill();
+    text(sign, "stage", 800, (radius * size) / 76, centre);
+  }
+}
