@@ -14,6 +14,8 @@ const MAX_LAG_MS = 1000;
 const MAX_ENTRIES = 120;
 /** The log consists of blocks, so that a new entry makes the browser paint only the first. */
 const BLOCK_ENTRIES = 8;
+/** Text is slow to lay out, so the log gets only so many entries in its turn. */
+const TURN_ENTRIES = 2;
 /** The live region speaks at most this often. */
 const ALOUD_MS = 2000;
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
@@ -213,7 +215,7 @@ function onFrame(now) {
     state.clock = Math.min(clock, barrier(), state.frame.time + MAX_LAG_MS);
   }
   [requested, lastFrame] = [false, now];
-  draw(now, slow && state.playing, state.playing && state.goal === null);
+  draw(slow && state.playing);
   if (!state.playing && state.goal === null) return;
   if (!advancing) inTurn(advance);
   advancing = true;
@@ -237,38 +239,40 @@ async function advance() {
   else if (over || time >= barrier()) state.playing = false;
 }
 
-const PANELS = [
-  () => write($("invariants"), panels.invariants(state.frame)),
-  () => write($("procedure"), panels.procedure(state)),
-  () => write($("lesson"), panels.guide(state, rules)),
-  () => {
-    panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
-    if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
-  },
-];
-
-function draw(now, slow, isFlowing) {
-  const { frame, layout } = state;
-  const sites = picture.layout?.sites.length;
-  if (layout !== picture.layout) picture.layOut(layout, state.setup.regions);
-  if (layout.sites.length !== sites) {
-    const sizes = [...new Set([...SIZES, layout.sites.length])].sort((a, b) => a - b);
-    write($("size"), html`${sizes.map((size) => html`<option>${size}</option>`)}`);
-  }
-  if (state.setup !== drawnSetup || layout.sites.length !== sites) [$("size").value, $("topology").value] = [layout.sites.length, layout.topology];
-  drawnSetup = state.setup;
+function drawPicture() {
+  const { frame, layout, setup } = state;
+  const isOther = layout.sites.length !== picture.layout?.sites.length || setup !== drawnSetup;
+  if (layout !== picture.layout) picture.layOut(layout, setup.regions);
   picture.draw(frame, state.selected, state.playing);
-  // While the run plays, the panels take turns.
-  const due = isFlowing && !hasOutcome ? [PANELS[drawn++ % PANELS.length]] : PANELS;
-  due.forEach((drawPanel) => drawPanel());
+  if (!isOther) return;
+  const sizes = [...new Set([...SIZES, layout.sites.length])].sort((a, b) => a - b);
+  write($("size"), html`${sizes.map((size) => html`<option>${size}</option>`)}`);
+  [$("size").value, $("topology").value, drawnSetup] = [layout.sites.length, layout.topology, setup];
+}
+
+const drawProcedure = () => write($("procedure"), panels.procedure(state));
+
+function drawPanels() {
+  write($("invariants"), panels.invariants(state.frame));
+  write($("lesson"), panels.guide(state, rules));
+  panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
+  if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
+}
+
+/** While a crowded picture plays, each frame draws the next of these parts. */
+const TURNS = [drawPicture, drawLog, drawPicture, drawProcedure, drawPicture, drawLog, drawPicture, drawPanels];
+
+function draw(slow) {
+  const takesTurns = state.playing && state.goal === null && picture.plan?.roomy === false && !hasOutcome;
+  if (takesTurns) TURNS[drawn++ % TURNS.length](TURN_ENTRIES);
+  else new Set(TURNS).forEach((drawPart) => drawPart(MAX_ENTRIES));
   if (hasOutcome) {
     hasOutcome = false;
     showTab("guide");
     ($("lesson").querySelector(".failure, .primary") ?? $("lesson")).scrollIntoView({ block: "nearest" });
     if (document.activeElement.matches(".choices button")) $("lesson").querySelector(".primary")?.focus();
   }
-  drawLog(now, isFlowing);
-  drawTransport(frame, slow);
+  drawTransport(state.frame, slow);
 }
 
 function takeLog(log) {
@@ -280,15 +284,13 @@ function takeLog(log) {
   unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
 }
 
-function drawLog(now, isFlowing) {
-  // Text is slow to lay out, so a playing run shows one new entry in a frame.
-  const shown = backlog.splice(0, isFlowing ? 1 : MAX_ENTRIES);
-  for (const entry of shown) {
+function drawLog(count) {
+  for (const entry of backlog.splice(0, count)) {
     if (!($("entries").firstChild?.childElementCount < BLOCK_ENTRIES)) $("entries").prepend(document.createElement("ol"));
     $("entries").firstChild.insertAdjacentHTML("afterbegin", panels.entry(entry));
   }
   while ($("entries").childElementCount > MAX_ENTRIES / BLOCK_ENTRIES + 1) $("entries").lastChild.remove();
-  if (unspoken && (now - lastAloud > ALOUD_MS || !state.playing)) [$("aloud").textContent, lastAloud, unspoken] = [unspoken, now, null];
+  if (unspoken && (lastFrame - lastAloud > ALOUD_MS || !state.playing)) [$("aloud").textContent, lastAloud, unspoken] = [unspoken, lastFrame, null];
 }
 
 function drawTransport({ time, end, over }, slow) {
@@ -404,7 +406,7 @@ function onClick({ target, detail }) {
   if (pick) {
     select(pick);
     // From the keyboard, a selection leads on to its actions. Escape leads back.
-    if (detail === 0) (draw(lastFrame), $("actions").querySelector("button, select")?.focus());
+    if (detail === 0) (drawPanels(), $("actions").querySelector("button, select")?.focus());
   } else if (step) inTurn(() => act(step));
   else if (tab) showTab(tab);
   else if (button) inTurn(() => COMMANDS[command]?.(argument));
@@ -476,7 +478,7 @@ async function start() {
   await follow(location.hash);
   $("not-started").remove();
   $("map").hidden = false;
-  draw(0);
+  draw();
 
   const on = (type, listener) => addEventListener(type, (event) => (listener(event), redraw()));
   on("click", onClick);
@@ -484,7 +486,7 @@ async function start() {
   on("pointerdown", onPointerDown);
   on("change", onChange);
   on("hashchange", () => inTurn(() => follow(location.hash)));
-  new ResizeObserver(() => state.frame && (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
+  new ResizeObserver(() => (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
   redraw();
 }
 
