@@ -100,8 +100,8 @@ export class Picture {
     const { zones, bands, nodes, size, roomy, chip } = (this.plan = arrange(sites, this.regions, width, height));
     const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
     const node = ({ kind }, at, area) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
-      style="left:${nodes[at].x - area.x}px;top:${nodes[at].y - area.y}px">${roomy ? "<span></span>" : ""}</button>`;
-    // The browser skips a whole zone when none of its nodes has changed.
+      style="margin:${nodes[at].y - area.y - size / 2}px 0 0 ${nodes[at].x - area.x - size / 2}px">${roomy ? "<span></span>" : ""}</button>`;
+    // Margins place the nodes, because the browser looks at each positioned element in each frame.
     const group = (area) => `<div class="sites" style="${box(area)}">${area.tiers.flat().map((at) => node(sites[at], at, area)).join("")}</div>`;
     this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
     this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;

@@ -56,13 +56,13 @@ const state = {
 // The engine
 
 const worker = new Worker(new URL("map-worker.js", import.meta.url), { type: "module" });
-let [turns, onAnswer, failure] = [Promise.resolve(), () => {}, null];
+let [queue, onAnswer, failure] = [Promise.resolve(), () => {}, null];
 worker.onmessage = ({ data }) => onAnswer(data);
 worker.onerror = ({ message = "map-worker.js did not load" }) => onAnswer((failure = { error: message }));
 
 /** Runs a task after all earlier ones. Only such a task may call the engine, so none sees a run that is half changed. */
-function inTurn(task) {
-  turns = turns.then(task).catch((error) => tell(error.message)).then(redraw);
+function enqueue(task) {
+  queue = queue.then(task).catch((error) => tell(error.message)).then(redraw);
 }
 
 /** Calls the engine, and takes the run's state from its answer. `onResult` runs in between. */
@@ -181,7 +181,7 @@ async function follow(fragment) {
 // Frames
 
 const written = new WeakMap();
-let [requested, advancing, lastFrame, lastAloud, drawn, unspoken, drawnSetup] = [false, false, 0, 0, 0, null, null];
+let [requested, advancing, lastFrame, lastAloud, turn, unspoken, drawnSetup] = [false, false, 0, 0, 0, null, null];
 /** Whether a question has got its answer, or an invariant has broken, since the last frame. */
 let hasOutcome = false;
 /** The entries of the log that are not shown yet. */
@@ -217,8 +217,11 @@ function onFrame(now) {
   [requested, lastFrame] = [false, now];
   draw(slow && state.playing);
   if (!state.playing && state.goal === null) return;
-  if (!advancing) inTurn(advance);
-  advancing = true;
+  if (!advancing && TURNS[turn] === drawPicture) {
+    advancing = true;
+    // The engine begins after this frame is painted, so that the two do not compete for a processor.
+    setTimeout(enqueue, 0, advance);
+  }
   redraw();
 }
 
@@ -264,8 +267,9 @@ const TURNS = [drawPicture, drawLog, drawPicture, drawProcedure, drawPicture, dr
 
 function draw(slow) {
   const takesTurns = state.playing && state.goal === null && picture.plan?.roomy === false && !hasOutcome;
-  if (takesTurns) TURNS[drawn++ % TURNS.length](TURN_ENTRIES);
+  if (takesTurns) TURNS[turn](TURN_ENTRIES);
   else new Set(TURNS).forEach((drawPart) => drawPart(MAX_ENTRIES));
+  turn = takesTurns ? (turn + 1) % TURNS.length : 0;
   if (hasOutcome) {
     hasOutcome = false;
     showTab("guide");
@@ -302,7 +306,7 @@ function drawTransport({ time, end, over }, slow) {
   }
   const place = Math.round((state.goal ?? time) / 100) * 100;
   if ($("seek").valueAsNumber !== place && !$("seek").matches(":active")) $("seek").value = place;
-  $("clock").textContent = panels.seconds(time);
+  if ($("clock").textContent !== panels.seconds(time)) $("clock").textContent = panels.seconds(time);
   const pace = state.goal !== null ? "computing" : over ? "ended" : slow ? "slow motion" : state.playing ? "playing" : "paused";
   if ($("map").dataset.pace !== pace) $("map").dataset.pace = $("pace").textContent = pace;
   const label = state.playing ? "Pause" : "Play";
@@ -321,7 +325,7 @@ function select(name) {
   state.selected = name;
   if (name) showTab("inspector");
   // Each answer of the engine has the reasons of the selected agent.
-  if (name?.[0] === "a") inTurn(() => call("runUntil", [0, 0]));
+  if (name?.[0] === "a") enqueue(() => call("runUntil", [0, 0]));
 }
 
 /** What a button does, by its id or its `data-do`. */
@@ -397,7 +401,7 @@ const FIELDS = {
 
 function onChange({ target: { id, value, files } }) {
   const field = { value, file: files?.[0] };
-  inTurn(() => FIELDS[id]?.(field));
+  enqueue(() => FIELDS[id]?.(field));
 }
 
 function onClick({ target, detail }) {
@@ -407,9 +411,9 @@ function onClick({ target, detail }) {
     select(pick);
     // From the keyboard, a selection leads on to its actions. Escape leads back.
     if (detail === 0) (drawPanels(), $("actions").querySelector("button, select")?.focus());
-  } else if (step) inTurn(() => act(step));
+  } else if (step) enqueue(() => act(step));
   else if (tab) showTab(tab);
-  else if (button) inTurn(() => COMMANDS[command]?.(argument));
+  else if (button) enqueue(() => COMMANDS[command]?.(argument));
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }
 
@@ -421,8 +425,8 @@ function onKey(event) {
     select(null);
     tell(null);
   } else if (key in ARROWS && target.matches(".site")) picture.walk(target, ARROWS[key]);
-  else if (key === " " && !target.matches("button, select, input")) inTurn(COMMANDS.play);
-  else if (key === "." && !target.matches("select, input")) inTurn(COMMANDS.step);
+  else if (key === " " && !target.matches("button, select, input")) enqueue(COMMANDS.play);
+  else if (key === "." && !target.matches("select, input")) enqueue(COMMANDS.step);
   else return;
   event.preventDefault();
 }
@@ -449,7 +453,7 @@ function onPointerDown(down) {
   });
   listen("pointerup", () => {
     const [agent, to] = [chip.dataset.pick, target];
-    if (to) (select(agent), inTurn(() => move(agent, `n${to}`)));
+    if (to) (select(agent), enqueue(() => move(agent, `n${to}`)));
   });
   listen("lostpointercapture", () => {
     chip.classList.remove("dragged");
@@ -485,7 +489,7 @@ async function start() {
   on("keydown", onKey);
   on("pointerdown", onPointerDown);
   on("change", onChange);
-  on("hashchange", () => inTurn(() => follow(location.hash)));
+  on("hashchange", () => enqueue(() => follow(location.hash)));
   new ResizeObserver(() => (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
   redraw();
 }
