@@ -8,9 +8,13 @@
 //!
 //! An agent keeps [`MAX_SESSIONS`] sessions, and a further client makes the oldest one expire. Each request names a
 //! record that existed before it was first sent. If no later record has lost its session, the request has not run.
+//!
+//! A record also holds the request's effects. `mail` keeps them until their receivers have them.
 
 mod load;
+mod mail;
 
+use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -23,8 +27,9 @@ use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 pub use load::{Load, Loaded, Memory};
+pub use mail::{MAILBOX, MAILBOX_BYTES, Mail, Mailbox, Posted};
 
-use crate::agent::{Answer, Change};
+use crate::agent::{Answer, Change, Effect, Fault, is_name};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
 use load::{CHUNK_BYTES, Stored};
@@ -32,14 +37,14 @@ use load::{CHUNK_BYTES, Stored};
 /// The most sessions of one agent. Each holds an answer.
 pub const MAX_SESSIONS: usize = 4_096;
 
-/// One request's effect on an agent.
+/// What one request has done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Its place in the history.
     pub seq: Seq,
     /// The digest of the state that the request ran on.
     pub before: Digest,
-    /// The end client.
+    /// The end client, or [`MAILBOX`].
     pub client: ClientId,
     /// The client's number for the request.
     pub number: RequestNumber,
@@ -51,6 +56,8 @@ pub struct Record {
     pub change: Change,
     /// What the program answered.
     pub answer: Answer,
+    /// What the program sent. If it does not fit, the group keeps the record as a fault that changes nothing.
+    pub effects: Vec<Effect>,
 }
 
 /// A host's command about one agent.
@@ -67,8 +74,8 @@ pub struct Command {
 /// What a host asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// Refuse all lower epochs from now on.
-    Acquire,
+    /// Refuse all lower epochs from now on, and send the effects for this name to this host.
+    Acquire(String),
     /// Extend the history.
     Append(Record),
     /// Confirm that the group's state is the host's.
@@ -83,7 +90,9 @@ pub enum Operation {
     /// Refuse all commands of this node from now on. The agent and the epoch do not matter.
     Ban(NodeId),
     /// Acquire, then load. A host that has most of the state saves a round trip, for which clients wait.
-    Resume(Load),
+    Resume(String, Load),
+    /// The device of this name has its effects up to this number. The agent and the epoch do not matter.
+    Acknowledge(String, RequestNumber),
 }
 
 /// The record of a client's last request.
@@ -106,11 +115,11 @@ pub enum Outcome {
     Done,
     /// The request is in the history, by this record. It may be an earlier one than the host sent.
     Recorded(Receipt),
-    /// Another epoch is acquired, the agent is dropped, or the sender is banned.
+    /// Another epoch is acquired, the agent is dropped, the sender is banned, or an agent has the device's name.
     Fenced,
-    /// The host's state is not the end of the history.
+    /// The host's state is not the end of the history, or no effect has had the device's number.
     Diverged,
-    /// The client has sent a later request since.
+    /// The client has sent a later request since, or the effect has run.
     Outdated,
     /// The request may have run in a session that has expired. The history ends with this record.
     Expired(Seq),
@@ -120,11 +129,42 @@ pub enum Outcome {
     Resumed(Loaded),
 }
 
+/// An effect that its receiver can run now.
+#[derive(Clone, Copy, Debug)]
+pub struct Due<'a> {
+    /// The receiver.
+    pub agent: AgentId,
+    /// The host that last acquired an epoch of it.
+    pub host: NodeId,
+    /// That epoch, and its last record of an effect. While both stay, a second request would only repeat the first.
+    pub attempt: (Epoch, Seq),
+    /// The effect.
+    pub effect: &'a Posted,
+}
+
+/// The bounds, which short runs lower. All replicas need the same.
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    sessions: usize,
+    chunk_bytes: u64,
+    mailbox_bytes: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { sessions: MAX_SESSIONS, chunk_bytes: CHUNK_BYTES, mailbox_bytes: MAILBOX_BYTES }
+    }
+}
+
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 struct History {
+    /// The name of its mailbox. It is empty if it has none.
+    name: String,
     epoch: Epoch,
     stored: Stored,
     sessions: BTreeMap<ClientId, Receipt>,
+    /// The last record of an effect. It answers the repetition of that record, and it never expires.
+    effect: Option<Receipt>,
     /// The latest record whose session has expired.
     expired: Seq,
     /// The last fenced request. It is set only without the rule `refusal-frees-number`.
@@ -132,31 +172,70 @@ struct History {
 }
 
 impl History {
+    fn acquire(&mut self, (agent, epoch, host): (AgentId, Epoch, NodeId), name: String, mail: &mut Mail) {
+        self.epoch = epoch;
+        if self.name.is_empty() && is_name(&name) {
+            self.name = name;
+        }
+        if !self.name.is_empty() {
+            mail.set_receiver(&self.name, Some((agent, host)));
+        }
+    }
+
     fn append(
         &mut self,
-        epoch: Epoch,
+        (agent, epoch): (AgentId, Epoch),
         record: Record,
-        (most_sessions, chunk_bytes): (usize, u64),
+        mail: &mut Mail,
+        limits: Limits,
         rules: Rules,
     ) -> Outcome {
-        let Record { seq, client, number, seen, change, answer, .. } = record;
+        let Record { seq, client, number, seen, mut change, mut answer, mut effects, .. } = record;
+        if !rules.on(Rule::EffectsWithRecord) {
+            mail.post((agent, epoch, seq), core::mem::take(&mut effects));
+        }
         if epoch != self.epoch && rules.on(Rule::FenceRecords) || self.used_up == Some((client, number)) {
             self.used_up = (!rules.on(Rule::RefusalFreesNumber)).then_some((client, number));
             return Outcome::Fenced;
         }
-        match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
-            Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
-            Some(last) if last.number > number => return Outcome::Outdated,
-            None if seen < self.expired && rules.on(Rule::ExpireSafely) => return Outcome::Expired(self.stored.seq),
-            Some(_) | None => {}
+        if client == MAILBOX {
+            match &self.effect {
+                Some(last) if (last.epoch, last.seq, last.number) == (epoch, seq, number) => {
+                    return Outcome::Recorded(last.clone());
+                }
+                _ if mail.first(&self.name) != Some(number) && rules.on(Rule::TakeFirst) => return Outcome::Outdated,
+                Some(_) | None => {}
+            }
+        } else {
+            match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
+                Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
+                Some(last) if last.number > number => return Outcome::Outdated,
+                None if seen < self.expired && rules.on(Rule::ExpireSafely) => {
+                    return Outcome::Expired(self.stored.seq);
+                }
+                Some(_) | None => {}
+            }
         }
         if seq != self.stored.seq.next() {
             return Outcome::Diverged;
         }
-        self.stored.append(change, chunk_bytes);
+        let fits = match client {
+            MAILBOX => mail.take(&self.name, (answer.as_ref().err().copied(), &effects), limits.mailbox_bytes, rules),
+            _ => mail.fits(&effects, limits.mailbox_bytes, rules),
+        };
+        // A record that does not fit still takes its place. Otherwise its late copy could fit, unknown to the host.
+        if !fits || agent.is_global() && !effects.is_empty() {
+            (answer, change) = (Err(if fits { Fault::Global } else { Fault::Full }), Change::default());
+        } else {
+            mail.post((agent, epoch, seq), effects);
+        }
+        self.stored.append(change, limits.chunk_bytes);
         let receipt = Receipt { number, epoch, seq, answer };
-        self.sessions.insert(client, receipt.clone());
-        if self.sessions.len() > most_sessions
+        match client {
+            MAILBOX => self.effect = Some(receipt.clone()),
+            _ => drop(self.sessions.insert(client, receipt.clone())),
+        }
+        if self.sessions.len() > limits.sessions
             && let Some((seq, oldest)) = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min()
         {
             self.sessions.remove(&oldest);
@@ -193,12 +272,10 @@ impl Refused {
 #[derive(Clone, Debug, Default)]
 pub struct DataGroup {
     rules: Rules,
-    /// In place of [`MAX_SESSIONS`].
-    most_sessions: Option<usize>,
-    /// In place of [`CHUNK_BYTES`].
-    chunk_bytes: Option<u64>,
+    limits: Limits,
     histories: BTreeMap<AgentId, History>,
     refused: Refused,
+    mail: Mail,
 }
 
 impl DataGroup {
@@ -211,13 +288,36 @@ impl DataGroup {
     /// Keeps fewer sessions, so that short runs see them expire. All replicas need the same number.
     #[must_use]
     pub fn with_sessions(self, most: usize) -> Self {
-        Self { most_sessions: Some(most), ..self }
+        Self { limits: Limits { sessions: most, ..self.limits }, ..self }
     }
 
     /// Loads in smaller chunks, so that small states need several. All replicas need the same number.
     #[must_use]
     pub fn with_chunks(self, bytes: u64) -> Self {
-        Self { chunk_bytes: Some(bytes.max(1)), ..self }
+        Self { limits: Limits { chunk_bytes: bytes.max(1), ..self.limits }, ..self }
+    }
+
+    /// Keeps smaller mailboxes, so that short runs fill them. All replicas need the same number.
+    #[must_use]
+    pub fn with_mailboxes(self, bytes: u64) -> Self {
+        Self { limits: Limits { mailbox_bytes: bytes.max(1), ..self.limits }, ..self }
+    }
+
+    /// The effects that have not reached their receivers.
+    #[must_use]
+    pub fn mail(&self) -> &Mail {
+        &self.mail
+    }
+
+    /// The first effect of each agent that waits for no other mailbox. The agents after this one come first.
+    pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = Due<'_>> {
+        let agents = self.mail.due.range((Excluded(last), Unbounded)).chain(self.mail.due.range(..=last));
+        agents.filter_map(|agent| {
+            let history = self.histories.get(agent).filter(|history| self.mail.waits_for(&history.name).is_none())?;
+            let attempt = (history.epoch, history.effect.as_ref().map_or(Seq(0), |last| last.seq));
+            let mailbox = self.mail.get(&history.name)?;
+            Some(Due { agent: *agent, host: mailbox.receiver?.1, attempt, effect: mailbox.effects.front()? })
+        })
     }
 
     /// Whether it stores a history of this agent.
@@ -235,36 +335,38 @@ impl DataGroup {
     /// Equal states have equal digests.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        digest(&(&self.histories, &self.refused))
+        digest(&(&self.histories, &self.refused, &self.mail))
     }
 
-    /// Applies a command.
-    pub fn execute(&mut self, Command { agent, epoch, operation }: Command) -> Outcome {
-        let chunk_bytes = self.chunk_bytes.unwrap_or(CHUNK_BYTES);
+    /// Applies the command of a node.
+    pub fn execute(&mut self, from: NodeId, Command { agent, epoch, operation }: Command) -> Outcome {
         let history = match operation {
             Operation::Ban(node) => {
                 self.refused.nodes.insert(node);
                 return Outcome::Done;
             }
             Operation::Drop => {
-                self.histories.remove(&agent);
+                if let Some(history) = self.histories.remove(&agent) {
+                    self.mail.set_receiver(&history.name, None);
+                }
                 self.refused.add(agent);
                 return Outcome::Done;
             }
+            Operation::Acknowledge(name, number) => return self.mail.acknowledge(&name, number, self.rules),
             _ if self.refused.has(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
             _ => self.histories.entry(agent).or_default(),
         };
         match operation {
             Operation::Append(record) => {
-                history.append(epoch, record, (self.most_sessions.unwrap_or(MAX_SESSIONS), chunk_bytes), self.rules)
+                history.append((agent, epoch), record, &mut self.mail, self.limits, self.rules)
             }
-            Operation::Acquire if epoch >= history.epoch => {
-                history.epoch = epoch;
+            Operation::Acquire(name) if epoch >= history.epoch => {
+                history.acquire((agent, epoch, from), name, &mut self.mail);
                 Outcome::Done
             }
-            Operation::Resume(load) if epoch >= history.epoch => {
-                history.epoch = epoch;
-                Outcome::Resumed(history.stored.load(load, chunk_bytes))
+            Operation::Resume(name, load) if epoch >= history.epoch => {
+                history.acquire((agent, epoch, from), name, &mut self.mail);
+                Outcome::Resumed(history.stored.load(load, self.limits.chunk_bytes))
             }
             Operation::Checkpoint { seq, digest } if epoch == history.epoch => {
                 if (seq, digest) == (history.stored.seq, history.stored.state.digest()) {
@@ -273,8 +375,9 @@ impl DataGroup {
                     Outcome::Diverged
                 }
             }
-            Operation::Acquire
-            | Operation::Resume(_)
+            Operation::Acquire(_)
+            | Operation::Resume(..)
+            | Operation::Acknowledge(..)
             | Operation::Checkpoint { .. }
             | Operation::Drop
             | Operation::Ban(_) => Outcome::Fenced,
@@ -284,7 +387,7 @@ impl DataGroup {
     /// Answers a read.
     #[must_use]
     pub fn load(&self, load: Load) -> Loaded {
-        let (empty, chunk_bytes) = (Stored::default(), self.chunk_bytes.unwrap_or(CHUNK_BYTES));
+        let (empty, chunk_bytes) = (Stored::default(), self.limits.chunk_bytes);
         self.histories.get(&load.agent).map_or(&empty, |history| &history.stored).load(load, chunk_bytes)
     }
 }
@@ -292,9 +395,10 @@ impl DataGroup {
 impl Machine for DataGroup {
     fn apply(&mut self, entry: &Entry) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
-            let outcome = match self.refused.nodes.contains(&sender(entry.client)) && self.rules.on(Rule::BanInData) {
+            let from = sender(entry.client);
+            let outcome = match self.refused.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
                 true => Outcome::Fenced,
-                false => decode(&entry.payload).map_or(Outcome::Malformed, |command| self.execute(command)),
+                false => decode(&entry.payload).map_or(Outcome::Malformed, |command| self.execute(from, command)),
             };
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
         })
@@ -305,11 +409,11 @@ impl Machine for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&(&self.histories, &self.refused)))
+        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail)))
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        (self.histories, self.refused) = decode(&snapshot.data).ok_or(NotAState)?;
+        (self.histories, self.refused, self.mail) = decode(&snapshot.data).ok_or(NotAState)?;
         Ok(())
     }
 }
@@ -323,10 +427,22 @@ mod tests {
     fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> (Change, Outcome) {
         let change = Change([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
         let (seq, client, number) = (Seq(seq), ClientId(client), RequestNumber(seq));
-        let (request, answer) = (Bytes::new(), Ok(Bytes::new()));
-        let record =
-            Record { seq, before: Digest(0), client, number, seen: Seq(0), request, change: change.clone(), answer };
-        (change, group.execute(Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) }))
+        let (request, answer, effects) = (Bytes::new(), Ok(Bytes::new()), Vec::new());
+        let record = Record {
+            seq,
+            before: Digest(0),
+            client,
+            number,
+            seen: Seq(0),
+            request,
+            change: change.clone(),
+            answer,
+            effects,
+        };
+        (
+            change,
+            group.execute(NodeId(1), Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) }),
+        )
     }
 
     #[test]

@@ -102,6 +102,22 @@ rules! {
     SchedulerVersion = "scheduler-version", Safety;
     /// A verdict starts no agent: only an entry of the log does.
     DecideByLog = "decide-by-log", Safety;
+    /// The data group takes effects only from a record that it accepts.
+    EffectsWithRecord = "effects-with-record", Safety;
+    /// The data group accepts the record of an effect only while that effect is the first of its mailbox.
+    TakeFirst = "take-first", Safety;
+    /// The data group's leader repeats an effect until it has run.
+    RepeatEffects = "repeat-effects", Liveness;
+    /// A request that sends to a full mailbox changes nothing.
+    BoundMailbox = "bound-mailbox", Safety;
+    /// An effect whose own effects do not fit stays in its mailbox.
+    WaitForRoom = "wait-for-room", Safety;
+    /// An effect fails if its wait would close a circle of full mailboxes.
+    NoCircularWait = "no-circular-wait", Liveness;
+    /// A full mailbox admits a sender that has waited longer than all its effects.
+    WaitHasTurn = "wait-has-turn", Liveness;
+    /// A device's acknowledgement removes only the effects up to its number.
+    AcknowledgeByNumber = "acknowledge-by-number", Safety;
     /// A host of a global agent also needs a lease from the global group.
     RegionLease = "region-lease", Safety;
     /// A gateway reports that its region has stopped an agent only after the region's log says so.

@@ -31,9 +31,12 @@ pub fn sandbox(nodes: u32) -> String {
     text
 }
 
-/// The rules whose witness has one cluster. The map cannot show a global group.
+/// The rules whose witness has one cluster of counters. The map cannot show a global group or effects.
 pub fn rules() -> impl Iterator<Item = &'static Rule> {
-    Rule::ALL.iter().filter(|rule| named::witness(**rule).0.regions.is_empty())
+    Rule::ALL.iter().filter(|rule| {
+        let (script, _) = named::witness(**rule);
+        script.regions.is_empty() && script.routes.is_empty()
+    })
 }
 
 /// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.

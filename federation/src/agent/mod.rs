@@ -1,7 +1,7 @@
 //! What is an agent?
 //!
 //! An agent is a program and a [`State`] of keys and values. A [`Runtime`] runs the program once for each request. The
-//! program reads the state and returns an answer and a [`Change`], and it keeps nothing between two requests.
+//! program reads the state and returns an answer, a [`Change`] and [`Effect`]s. It keeps nothing between two requests.
 //!
 //! So a failed request leaves no trace, a move copies plain data, and a program need not be deterministic: the history
 //! holds its changes, and no host runs a request again to rebuild the state.
@@ -21,26 +21,72 @@ use quorumscope_core::types::Digest;
 use serde::{Deserialize, Serialize};
 
 #[cfg(not(target_family = "wasm"))]
-pub use wasm::{FUEL, MAX_MEMORY_BYTES, MAX_PROGRAM_BYTES, ProgramError, Wasm};
+pub use wasm::{MAX_MEMORY_BYTES, MAX_PROGRAM_BYTES, ProgramError, Wasm};
 
 use crate::types::digest;
 
-/// The longest request or answer. A session keeps its client's last answer.
+/// The fuel of one request. An instruction costs about one unit, and so does each byte that an import copies.
+pub const FUEL: u64 = 2_000_000;
+/// The longest request, answer or effect. A session keeps its client's last answer.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
-/// The largest change. With its request and answer it fits one log entry of 1 MiB.
+/// The largest change, its effects included. With its request and answer it fits one log entry of 1 MiB.
 pub const MAX_CHANGE_BYTES: u64 = 512 << 10;
 /// The largest state. Each voter of the data group keeps it in memory.
 pub const MAX_STATE_BYTES: u64 = 64 << 20;
 /// What a key costs beside its bytes, so that the limits also bound the number of keys.
 const KEY_BYTES: u64 = 64;
+/// What an effect costs beside its bytes. It covers the receiver's name.
+const EFFECT_BYTES: u64 = 256;
+/// The longest name of an agent or a device.
+pub const MAX_NAME_BYTES: usize = 64;
 
 /// Runs the programs of agents.
 pub trait Runtime: Debug + Send + Sync {
     /// Runs one request on this state.
-    ///
-    /// # Errors
-    /// The program did not finish.
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault>;
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran;
+}
+
+/// What one request has done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ran {
+    /// The program's answer.
+    pub answer: Answer,
+    /// What it changed.
+    pub change: Change,
+    /// What it sent, in order.
+    pub effects: Vec<Effect>,
+    /// The fuel that it used, and the cost of its instance. Zero if the runtime does not count.
+    pub fuel: u64,
+}
+
+impl Ran {
+    /// A request that has only this answer.
+    #[must_use]
+    pub fn answering(answer: Answer) -> Self {
+        Self { answer, change: Change::default(), effects: Vec::new(), fuel: 0 }
+    }
+}
+
+/// Bytes that a program sends. An agent runs them as a request, and a device reads them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Effect {
+    /// The receiver's name.
+    pub to: String,
+    /// The bytes.
+    pub bytes: Bytes,
+}
+
+/// The size of an effect with these bytes, as the limits count it.
+#[must_use]
+pub fn effect_bytes(bytes: &[u8]) -> u64 {
+    EFFECT_BYTES + bytes.len() as u64
+}
+
+/// Whether an effect can go to this name.
+#[must_use]
+pub fn is_name(name: &str) -> bool {
+    let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    plain && (1..=MAX_NAME_BYTES).contains(&name.len())
 }
 
 /// A program's answer to a request.
@@ -59,8 +105,17 @@ pub enum Fault {
     #[error("the program stopped with a trap: check the request and the program")]
     Trap,
     /// A limit on bytes does not hold.
-    #[error("the request, the answer, the change or the state is too large: store less")]
+    #[error("the request, the answer, an effect, the change or the state is too large: store less")]
     TooLarge,
+    /// The receiver of an effect is no name.
+    #[error("the program sent an effect to no name: use 1 to 64 letters, digits, - and _")]
+    NoName,
+    /// The data group has no room for an effect.
+    #[error("the mailbox of a receiver is full: start the receiver, or wait and send a new request")]
+    Full,
+    /// The global data group has no receivers.
+    #[error("a global agent cannot send effects: run the program in one region")]
+    Global,
 }
 
 /// New values of keys. `None` deletes the key.
@@ -121,18 +176,22 @@ impl State {
         }
     }
 
-    /// Runs a request within the limits. A fault comes with an empty change.
-    pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> (Answer, Change) {
-        let fits = |answer: &Bytes, change: &Change| {
-            answer.len() <= MAX_MESSAGE_BYTES
-                && change.bytes() <= MAX_CHANGE_BYTES
-                && self.after(change).0 <= MAX_STATE_BYTES
+    /// Runs a request within the limits. A fault comes without a change and without effects.
+    pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> Ran {
+        let ran = runtime.call(program, self, request);
+        let fits = |answer: &Bytes| {
+            let sent = ran.effects.iter().map(|effect| &effect.bytes);
+            sent.clone().chain([answer]).all(|bytes| bytes.len() <= MAX_MESSAGE_BYTES)
+                && ran.change.bytes() + sent.map(|bytes| effect_bytes(bytes)).sum::<u64>() <= MAX_CHANGE_BYTES
+                && self.after(&ran.change).0 <= MAX_STATE_BYTES
         };
-        match runtime.call(program, self, request) {
-            Ok((answer, change)) if fits(&answer, &change) => (Ok(answer), change),
-            Ok(_) => (Err(Fault::TooLarge), Change::default()),
-            Err(fault) => (Err(fault), Change::default()),
-        }
+        let fault = match &ran.answer {
+            Ok(answer) if !fits(answer) => Fault::TooLarge,
+            Ok(_) if !ran.effects.iter().all(|effect| is_name(&effect.to)) => Fault::NoName,
+            Ok(_) => return ran,
+            Err(fault) => *fault,
+        };
+        Ran { fuel: ran.fuel, ..Ran::answering(Err(fault)) }
     }
 
     /// The size and the digest that the state would have after a change.

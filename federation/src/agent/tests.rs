@@ -6,7 +6,7 @@ use super::*;
 fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<Answer>, State) {
     let (mut answers, mut state) = (Vec::new(), State::default());
     for request in requests {
-        let (answer, change) = state.run(runtime, program, &Bytes::copy_from_slice(request));
+        let Ran { answer, change, .. } = state.run(runtime, program, &Bytes::copy_from_slice(request));
         state.apply(&change);
         answers.push(answer);
     }
@@ -47,6 +47,22 @@ fn the_queue_gives_each_job_once_in_order() {
 fn the_cache_evicts_the_key_that_shares_a_slot() {
     let given = answers("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
     assert_eq!(given, ["", "", "", "1", "", "", "", "3", "22"]);
+}
+
+#[test]
+fn the_relay_sends_the_rest_to_each_name_and_a_wrong_effect_fails_the_request() {
+    let runtime = Wasm::shipped();
+    let run = |request: String| {
+        let ran = State::default().run(&runtime, "relay", &request.into());
+        assert!(ran.answer.is_ok() || ran.change.0.is_empty() && ran.effects.is_empty());
+        ran.answer.map(|_| ran.effects.into_iter().map(|effect| (effect.to, effect.bytes)).collect::<Vec<_>>())
+    };
+    assert_eq!(run("a,b-2 c d".into()), Ok(["a", "b-2"].map(|name| (name.into(), "c d".into())).into()));
+    assert_eq!(run("a".into()), Ok(Vec::new()));
+    for names in ["", "a,", "a/b", "é", &"a".repeat(65)] {
+        assert_eq!(run(format!("{names} x")), Err(Fault::NoName), "{names}");
+    }
+    assert_eq!(run(format!("{}a x", "a,".repeat(2_048))), Err(Fault::TooLarge));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! How does a WebAssembly program run as an agent?
 //!
 //! Each request gets a new instance in the interpreter `wasmi`, with bounded fuel and memory. A program exports
-//! `memory` and the function `handle`. It may import five functions of the module `agent`, whose parameters are pairs
+//! `memory` and the function `handle`. It may import six functions of the module `agent`, whose parameters are pairs
 //! of an address and a length:
 //!
 //! | function | what it does |
@@ -10,20 +10,24 @@
 //! | `get(key, buffer) -> length` | copies as much of the value as fits; −1 if there is none |
 //! | `set(key, value)` | stores a value |
 //! | `delete(key)` | deletes a key |
+//! | `send(name, bytes)` | sends an effect to an agent or a device |
 //! | `answer(bytes)` | sets the answer |
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use wasmi::{
-    Caller, CompilationMode, Config, EnforcedLimits, Engine, Error, Extern, Linker, Module, Store, StoreLimits,
+    Caller, CompilationMode, Config, EnforcedLimits, Engine, Error, Extern, Linker, Memory, Module, Store, StoreLimits,
     StoreLimitsBuilder, TrapCode, TypedFunc,
 };
 
-use super::{Change, Fault, KEY_BYTES, MAX_CHANGE_BYTES, Runtime, State};
+use super::{
+    Change, Effect, FUEL, Fault, KEY_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, Ran, Runtime, State, effect_bytes,
+};
 
-/// The fuel of one request. An instruction costs about one unit, and so does each byte that an import copies.
-pub const FUEL: u64 = 2_000_000;
+/// Making an instance takes time too. It counts as this much fuel, and one unit for so many bytes of program and memory.
+const INSTANCE_FUEL: u64 = 4_096;
+const BYTES_PER_FUEL: usize = 16;
 /// The most memory of one instance.
 pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The most elements of its table.
@@ -32,10 +36,11 @@ const MAX_TABLE: usize = 10_000;
 pub const MAX_PROGRAM_BYTES: usize = 4 << 20;
 
 /// The programs that come with the crate.
-const SHIPPED: [(&str, &str); 3] = [
+const SHIPPED: [(&str, &str); 4] = [
     ("counter", include_str!("../../agents/counter.wat")),
     ("queue", include_str!("../../agents/queue.wat")),
     ("cache", include_str!("../../agents/cache.wat")),
+    ("relay", include_str!("../../agents/relay.wat")),
 ];
 
 /// Why a program cannot be installed.
@@ -56,15 +61,24 @@ struct Call {
     request: Bytes,
     answer: Bytes,
     change: Change,
+    effects: Vec<Effect>,
     written: u64,
     limits: StoreLimits,
+}
+
+impl Call {
+    fn count(&mut self, bytes: u64) -> Result<(), Error> {
+        self.written += bytes;
+        if self.written > MAX_CHANGE_BYTES { Err(Error::new("the change is too large")) } else { Ok(()) }
+    }
 }
 
 /// A runtime for WebAssembly programs.
 #[derive(Debug)]
 pub struct Wasm {
     linker: Linker<Call>,
-    programs: BTreeMap<String, Module>,
+    /// Each program with its length.
+    programs: BTreeMap<String, (Module, usize)>,
 }
 
 impl Wasm {
@@ -74,11 +88,11 @@ impl Wasm {
         let mut config = Config::default();
         // Lazy compilation would charge the first request for it.
         config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
-        let linker = imports(&Engine::new(&config)).expect("the five imports have five names");
+        let linker = imports(&Engine::new(&config)).expect("each import has its own name");
         Self { linker, programs: BTreeMap::new() }
     }
 
-    /// A runtime with the programs `counter`, `queue` and `cache`.
+    /// A runtime with the programs `counter`, `queue`, `cache` and `relay`.
     #[must_use]
     pub fn shipped() -> Self {
         let mut runtime = Self::empty();
@@ -106,7 +120,7 @@ impl Wasm {
         let binary = wat::parse_bytes(program).map_err(|error| invalid(&error))?;
         let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid(&error))?;
         self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid(&error))?;
-        self.programs.insert(name.into(), module);
+        self.programs.insert(name.into(), (module, binary.len()));
         Ok(())
     }
 
@@ -115,7 +129,7 @@ impl Wasm {
         module: &Module,
         state: State,
         request: Bytes,
-    ) -> Result<(Store<Call>, TypedFunc<(), ()>), Error> {
+    ) -> Result<(Store<Call>, TypedFunc<(), ()>, Option<Memory>), Error> {
         let limits =
             StoreLimitsBuilder::new().memories(1).memory_size(MAX_MEMORY_BYTES).tables(1).table_elements(MAX_TABLE);
         let call = Call {
@@ -123,29 +137,37 @@ impl Wasm {
             request,
             answer: Bytes::new(),
             change: Change::default(),
+            effects: Vec::new(),
             written: 0,
             limits: limits.build(),
         };
         let mut store = Store::new(self.linker.engine(), call);
         store.limiter(|call| &mut call.limits);
         store.set_fuel(FUEL)?;
-        let handle = self.linker.instantiate_and_start(&mut store, module)?.get_typed_func(&store, "handle")?;
-        Ok((store, handle))
+        let instance = self.linker.instantiate_and_start(&mut store, module)?;
+        let (handle, memory) = (instance.get_typed_func(&store, "handle")?, instance.get_memory(&store, "memory"));
+        Ok((store, handle, memory))
     }
 }
 
 impl Runtime for Wasm {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
-        let module = self.programs.get(program).ok_or(Fault::NoProgram)?;
-        let (mut store, handle) = self.instantiate(module, state.clone(), request.clone()).map_err(|_| Fault::Trap)?;
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
+        let Some((module, length)) = self.programs.get(program) else { return Ran::answering(Err(Fault::NoProgram)) };
+        let Ok((mut store, handle, memory)) = self.instantiate(module, state.clone(), request.clone()) else {
+            return Ran { fuel: FUEL, ..Ran::answering(Err(Fault::Trap)) };
+        };
         let ended = handle.call(&mut store, ());
-        let call = store.into_data();
-        match ended {
-            Ok(()) => Ok((call.answer, call.change)),
-            Err(_) if call.written > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
+        // A memory that is not exported may have any size.
+        let bytes = length + memory.map_or(MAX_MEMORY_BYTES, |memory| memory.data_size(&store));
+        let fuel = FUEL.saturating_sub(store.get_fuel().unwrap_or(0)) + INSTANCE_FUEL + (bytes / BYTES_PER_FUEL) as u64;
+        let Call { answer, change, effects, written, .. } = store.into_data();
+        let answer = match ended {
+            Ok(()) => Ok(answer),
+            Err(_) if written > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => Err(Fault::OutOfFuel),
             Err(_) => Err(Fault::Trap),
-        }
+        };
+        Ran { answer, change, effects, fuel }
     }
 }
 
@@ -170,6 +192,13 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     linker.func_wrap("agent", "delete", |mut program: Program, key: u32, length: u32| {
         write(&mut program, key, length, None)
     })?;
+    linker.func_wrap("agent", "send", |mut program: Program, name: u32, length: u32, at: u32, bytes: u32| {
+        // One byte too many shows that a name is too long.
+        let name = take(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
+        let effect = Effect { to: String::from_utf8_lossy(&name).into(), bytes: take(&mut program, at, bytes)? };
+        let call = program.data_mut();
+        call.count(effect_bytes(&effect.bytes)).map(|()| call.effects.push(effect))
+    })?;
     linker.func_wrap("agent", "answer", |mut program: Program, at: u32, length: u32| {
         take(&mut program, at, length).map(|answer| program.data_mut().answer = answer)
     })?;
@@ -179,10 +208,7 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
 fn write(program: &mut Program, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
     let key = take(program, key, length)?;
     let call = program.data_mut();
-    call.written += KEY_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64);
-    if call.written > MAX_CHANGE_BYTES {
-        return Err(Error::new("the change is too large"));
-    }
+    call.count(KEY_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64))?;
     call.change.0.insert(key, value);
     Ok(())
 }

@@ -8,13 +8,13 @@ use super::{
     AbortCause, Agent, Chore, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, MAX_GLOBAL_AGENTS, Member,
     Refusal, Role, Spec, Want,
 };
+use crate::agent::MAX_NAME_BYTES;
 use crate::join::Departure;
 use crate::rules::Rule;
 use crate::types::{AgentId, Kind, Life};
 
 /// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
 const MAX_REPLICAS: u8 = 9;
-const MAX_NAME_BYTES: usize = 64;
 const MAX_HINTS: usize = 16;
 
 impl ClusterGroup {

@@ -244,6 +244,8 @@ pub struct View {
 pub struct Assignment {
     /// The agent.
     pub agent: AgentId,
+    /// Its name. A global agent has none in its region.
+    pub name: String,
     /// The name of its program.
     pub program: String,
     /// What the copy reserves.

@@ -291,6 +291,7 @@ impl Cluster {
             let (program, holder) = (agent.spec.program.clone(), agent.holder());
             Some(Assignment {
                 agent: id,
+                name: agent.spec.name.clone(),
                 program,
                 need: agent.spec.need,
                 role,

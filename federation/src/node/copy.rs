@@ -12,10 +12,11 @@ use quorumscope_core::types::{Mono, NodeId};
 
 use super::link::{Link, Topic};
 use super::region::GlobalLease;
+use super::turn::Turn;
 use super::{Config, Effect, Event, Message, Reply, Request, Step};
-use crate::agent::Change;
+use crate::agent::{Change, Ran};
 use crate::cluster::{self, Assignment, Fact, Mode, Role};
-use crate::data::{Command, Loaded, Memory, Operation, Outcome, Receipt, Record};
+use crate::data::{Command, Loaded, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
@@ -31,6 +32,7 @@ pub(super) struct Context<'a> {
     pub leased: bool,
     pub global_lease: &'a GlobalLease,
     pub link: &'a mut Link,
+    pub turn: &'a mut Turn,
     pub out: &'a mut Vec<Effect>,
 }
 
@@ -130,14 +132,19 @@ impl AgentCopy {
     }
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
+        // The leader repeats an effect, which keeps its place. A full queue has one more place for it.
+        let is_effect = request.client == MAILBOX;
+        if is_effect && self.queue.contains(&request) {
+            return;
+        }
         // A client that asks again no longer waits for its earlier request.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
         if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
             let holder: Option<NodeId> = self.assignment.holder.filter(|holder| *holder != cx.config.id);
             reply(&request, Reply::Elsewhere(holder), cx);
-        } else if request.read && self.serves() {
+        } else if request.read && self.serves() && cx.turn.admits(request.agent) {
             self.run(request, cx);
-        } else if self.queue.len() >= MAX_QUEUE {
+        } else if self.queue.len() >= MAX_QUEUE + usize::from(is_effect) {
             reply(&request, Reply::Overloaded, cx);
         } else if !matches!(&self.awaited, Some(Awaited::Record(open, _)) if *open == request) {
             self.queue.push_back(request);
@@ -201,7 +208,10 @@ impl AgentCopy {
         let Some(Memory { seq: last, state, .. }) = &mut self.memory else { return };
         let Receipt { epoch, seq, answer, .. } = receipt;
         if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
-            state.apply(change);
+            // The data group turns a record whose effects do not fit into a fault.
+            if answer.is_ok() {
+                state.apply(change);
+            }
             *last = last.next();
         }
         reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
@@ -217,7 +227,7 @@ impl AgentCopy {
         progress.acquired && progress.loaded && !progress.fenced && !progress.moving.quiesced
     }
 
-    fn drive(&mut self, cx: &mut Context) {
+    pub(super) fn drive(&mut self, cx: &mut Context) {
         let moving = self.assignment.moving;
         let must_stop = moving.is_some_and(|moving| moving.mode == Mode::StopStart || moving.ready);
         if self.assignment.role == Role::Holder && must_stop && !self.progress.moving.quiesced {
@@ -252,9 +262,11 @@ impl AgentCopy {
         // Until the epoch is acquired the old host can still write, and a load would miss that.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
             let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
-            let operation =
-                begun.map_or(Operation::Acquire, |it| Operation::Resume(it.next_load(self.assignment.agent)));
             if cx.link.may_start() {
+                let operation = match (self.assignment.name.clone(), begun) {
+                    (name, Some(memory)) => Operation::Resume(name, memory.next_load(self.assignment.agent)),
+                    (name, None) => Operation::Acquire(name),
+                };
                 self.command(operation, Awaited::Acquire, cx);
             }
         } else if !self.progress.loaded {
@@ -267,7 +279,7 @@ impl AgentCopy {
         }
         while self.awaited.is_none()
             && self.serves()
-            && let Some(request) = self.queue.pop_front()
+            && let Some(request) = self.queue.pop_front_if(|request| cx.turn.admits(request.agent))
         {
             self.run(request, cx);
         }
@@ -287,7 +299,9 @@ impl AgentCopy {
 
     fn run(&mut self, request: Request, cx: &mut Context) {
         let Some(Memory { seq: last, state, .. }) = &self.memory else { return };
-        let (answer, change) = state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
+        let Ran { answer, change, effects, fuel } =
+            state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
+        cx.turn.spend(fuel);
         let (epoch, seq) = (self.assignment.epoch, last.next());
         if request.read {
             let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
@@ -307,6 +321,7 @@ impl AgentCopy {
             request: request.bytes.clone(),
             change: change.clone(),
             answer,
+            effects,
         };
         self.command(Operation::Append(record), Awaited::Record(request, change), cx);
     }
@@ -328,6 +343,7 @@ impl AgentCopy {
     }
 }
 
-fn reply(request: &Request, reply: Reply, cx: &mut Context) {
-    cx.out.push(Effect::Reply(request.client, request.number, reply));
+/// No one waits for the answer to an effect.
+pub(super) fn reply(request: &Request, reply: Reply, cx: &mut Context) {
+    cx.out.extend((request.client != MAILBOX).then_some(Effect::Reply(request.client, request.number, reply)));
 }

@@ -59,7 +59,7 @@ pub enum Message {
     Rumours(Vec<Verdict>),
     /// The cluster group has decided something about the receiver, which should read its view now.
     Hint,
-    /// A client's request, from the client or from the agent's former host.
+    /// A client's request, from the client or from the agent's former host. Or an effect, from the data group's leader.
     Request(Request),
     /// A voter's answer to an [`Ask`].
     Told {
@@ -89,7 +89,7 @@ impl Message {
 pub struct Request {
     /// The agent.
     pub agent: AgentId,
-    /// The client.
+    /// The client, or [`MAILBOX`](crate::data::MAILBOX) for an effect.
     pub client: ClientId,
     /// It rises with each new request of the client.
     pub number: RequestNumber,

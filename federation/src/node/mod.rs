@@ -2,7 +2,8 @@
 //!
 //! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. The program
 //! that runs it also runs the groups' protocols, on their voters. It calls [`Node::tick`] when the node's clock reaches
-//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], and carries out the [`Effect`]s.
+//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], [`Node::deliver`] and
+//! [`Node::begin_turn`], and carries out the [`Effect`]s.
 //!
 //! A node stores nothing but the count of its starts. Its lease comes from a linearizable read of its [`View`], and it
 //! guards only reads from memory: the data group fences writes.
@@ -10,12 +11,14 @@
 //! The program must authenticate its peers. The groups believe the node number in a command.
 
 mod copy;
+mod deliver;
 mod gateway;
 mod lead;
 mod link;
 mod message;
 mod reach;
 mod region;
+mod turn;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,12 +35,14 @@ use crate::join::Application;
 use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
 use crate::types::{AgentId, Life, Version, decode};
-use copy::{AgentCopy, Context};
+use copy::{AgentCopy, Context, reply};
+use deliver::Deliveries;
 use gateway::Gateway;
 use lead::Leadership;
 use link::{Link, Topic};
 use reach::Reach;
 use region::GlobalLease;
+use turn::Turn;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
@@ -91,6 +96,8 @@ pub struct Node {
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
+    deliveries: Deliveries,
+    turn: Turn,
     reach: Reach,
     global_lease: GlobalLease,
     gateway: Option<Gateway>,
@@ -115,6 +122,8 @@ impl Node {
             rumours: Rumours::default(),
             gossip_peers: Vec::new(),
             leadership: None,
+            deliveries: Deliveries::default(),
+            turn: Turn::default(),
             reach: Reach::default(),
             global_lease: GlobalLease::default(),
             gateway: None,
@@ -191,11 +200,10 @@ impl Node {
             Message::DataAnswers => self.on_data_answers(now),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
-                let refuse = |reply| Effect::Reply(request.client, request.number, reply);
                 match copies.get_mut(&request.agent) {
-                    _ if request.bytes.len() > MAX_MESSAGE_BYTES => cx.out.push(refuse(Reply::TooLarge)),
+                    _ if request.bytes.len() > MAX_MESSAGE_BYTES => reply(&request, Reply::TooLarge, &mut cx),
                     Some(copy) => copy.on_request(request, &mut cx),
-                    None => cx.out.push(refuse(Reply::Elsewhere(None))),
+                    None => reply(&request, Reply::Elsewhere(None), &mut cx),
                 }
             }
             Message::Told { start, number, outcome } => match self.link.on_told(now, (start, number), outcome, out) {
@@ -334,9 +342,7 @@ impl Node {
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // A process that wakes from a pause may see a request before its next tick.
         let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
-        (
-            &mut self.copies,
-            Context { config: &self.config, now, leased, global_lease: &self.global_lease, link: &mut self.link, out },
-        )
+        let Self { copies, config, global_lease, link, turn, .. } = self;
+        (copies, Context { config, now, leased, global_lease, link, turn, out })
     }
 }

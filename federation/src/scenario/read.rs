@@ -116,6 +116,9 @@ fn written(file: &File, name: &Word) -> Read<Script> {
     if !script.regions.is_empty() {
         return Err(wrong(name, "this script has several clusters: run it with `quorumscope federation run`"));
     }
+    if !script.routes.is_empty() {
+        return Err(wrong(name, "this script has effects: run it with `quorumscope federation run`"));
+    }
     Ok(script)
 }
 

@@ -7,16 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
+use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
+use super::effects::Mailboxes;
 use super::restraint::Restraint;
-use crate::agent::{Answer, Runtime, State};
+use crate::agent::{Answer, Fault, Runtime, State};
 use crate::cluster::{Agent, Cluster, Health, Role};
-use crate::data::{Command, DataGroup, Memory, Operation, Record};
+use crate::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
 use crate::node::{Group, Node, Reply, Request};
 use crate::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
 
-/// The program of every simulated agent.
+/// The program of a simulated agent that sends no effects.
 pub(super) const PROGRAM: &str = "counter";
 
 /// What every run must keep.
@@ -59,7 +61,7 @@ pub enum Invariant {
     #[error("no agent waits for a node while one fits")]
     Placed,
     /// The cluster recovers.
-    #[error("after the faults clients are answered, moves end, and the log knows which nodes live")]
+    #[error("after the faults clients are answered, effects arrive, moves end, and the log knows which nodes live")]
     Progress,
     /// The script's promise.
     #[error("a node that lives is left in peace")]
@@ -76,6 +78,15 @@ pub enum Invariant {
     /// A zone that flaps draws no agents in.
     #[error("moves by choice keep their limits")]
     Restraint,
+    /// No effect leaves before its record is accepted.
+    #[error("each effect is that of an accepted record")]
+    EffectIsRecorded,
+    /// No effect is lost or done twice.
+    #[error("each effect waits until it has run, and runs once and in order")]
+    EffectRunsOnce,
+    /// Memory stays bounded.
+    #[error("a mailbox refuses effects only when it is full, and keeps its limit")]
+    MailboxFits,
 }
 
 /// One agent's accepted records.
@@ -88,6 +99,8 @@ struct Model {
     /// The latest record that a client has seen.
     seen: Seq,
     dropped: bool,
+    /// The agent's name and program, since its first command.
+    spec: Option<(String, String)>,
 }
 
 impl Model {
@@ -97,6 +110,10 @@ impl Model {
 
     fn state(&self, seq: Seq) -> Option<State> {
         if seq == Seq(0) { Some(State::default()) } else { self.at(seq).map(|(_, state)| state.clone()) }
+    }
+
+    fn program(&self) -> &str {
+        self.spec.as_ref().map_or(PROGRAM, |(_, program)| program)
     }
 
     fn last(&self) -> Seq {
@@ -110,6 +127,7 @@ pub(super) struct Checker {
     /// The latest state that any replica has reached.
     pub cluster: Cluster,
     pub invited: BTreeSet<NodeId>,
+    pub mailboxes: Mailboxes,
     /// The first violation.
     pub broken: Option<(Invariant, String)>,
     /// For each group, the digest after each entry.
@@ -130,6 +148,7 @@ impl Checker {
             runtime,
             cluster,
             invited,
+            mailboxes: Mailboxes::default(),
             broken: None,
             digests: Default::default(),
             owners,
@@ -144,6 +163,10 @@ impl Checker {
         if !holds && self.broken.is_none() {
             self.broken = Some((invariant, detail()));
         }
+    }
+
+    pub fn check(&mut self, checked: Result<(), (Invariant, String)>) {
+        self.broken = self.broken.take().or(checked.err());
     }
 
     /// The number of accepted records.
@@ -199,7 +222,7 @@ impl Checker {
     }
 
     /// A replica of the data group has applied an entry.
-    pub fn data_applied(&mut self, entry: &Entry, group: &DataGroup) {
+    pub fn data_applied(&mut self, entry: &Entry, applied: Option<&Applied>, group: &DataGroup) {
         let (node, digest) = (sender(entry.client), group.digest());
         let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
         if !self.is_first(Group::Data, entry.index, digest) {
@@ -211,14 +234,18 @@ impl Checker {
         let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
         let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
         self.require(
-            owns || !matches!(operation, Operation::Acquire | Operation::Resume(_)),
+            owns || !matches!(operation, Operation::Acquire(_) | Operation::Resume(..)),
             Invariant::OneOwner,
             || format!("{node} acquires {epoch} of {agent}, which the log has not given to it"),
         );
         let model = self.models.entry(agent).or_default();
+        if model.spec.is_none() {
+            model.spec = self.cluster.agents.get(&agent).map(|it| (it.spec.name.clone(), it.spec.program.clone()));
+        }
         let mut state = model.state(model.last()).unwrap_or_default();
         match operation {
             Operation::Ban(node) => self.banned.extend([node]),
+            Operation::Acknowledge(name, number) => self.mailboxes.acknowledged(&name, number),
             _ if model.dropped || operation == Operation::Drop => {
                 model.dropped = true;
                 let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
@@ -226,12 +253,18 @@ impl Checker {
                 self.require(!group.holds(agent), Invariant::Dropped, || format!("{agent} has a history again"));
             }
             Operation::Append(_) if group.seq(agent) == model.last() => {}
-            Operation::Append(record) => {
+            Operation::Append(mut record) => {
                 let (seq, client, number) = (record.seq, record.client, record.number);
-                let expected = state.run(&*self.runtime, PROGRAM, &record.request);
+                let expected = state.run(&*self.runtime, model.program(), &record.request);
                 let continues = (seq, record.before) == (model.last().next(), state.digest()) && epoch >= model.epoch;
-                let chained = continues && (&record.answer, &record.change) == (&expected.0, &expected.1);
-                let first = model.done.insert((client, number));
+                let chained = continues
+                    && (&record.answer, &record.change, &record.effects)
+                        == (&expected.answer, &expected.change, &expected.effects);
+                let first = client == MAILBOX || model.done.insert((client, number));
+                let outcome = applied.and_then(|applied| decode(&applied.result));
+                let refused = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
+                let name = model.spec.as_ref().map_or("", |(name, _)| name);
+                let sent = self.mailboxes.accepted((name, agent, epoch), &mut record, refused, group.mail());
                 state.apply(&record.change);
                 model.epoch = epoch;
                 model.records.push((record, state));
@@ -241,8 +274,9 @@ impl Checker {
                 self.require(chained, Invariant::OneChain, || {
                     format!("{seq} of {agent} in {epoch} does not continue the history")
                 });
+                self.check(sent);
             }
-            Operation::Acquire | Operation::Resume(_) | Operation::Checkpoint { .. } | Operation::Drop => {
+            Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
                 let mut rebuilt = Memory::default();
                 while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
                 self.require(rebuilt.state == state, Invariant::Loadable, || {
@@ -250,6 +284,7 @@ impl Checker {
                 });
             }
         }
+        self.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
     }
 
     /// A node has made a step.
@@ -290,7 +325,7 @@ impl Checker {
             });
         }
         let expected: Option<Answer> =
-            model.state(*seq).map(|state| state.run(&*self.runtime, PROGRAM, &request.bytes).0);
+            model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).answer);
         self.require(expected.as_ref() == Some(answer), Invariant::Linearizable, || {
             format!("{node} read a value that {agent} never had")
         });

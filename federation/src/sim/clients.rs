@@ -93,23 +93,10 @@ impl World {
             let listed = || self.observer.borrow().checker.cluster.agents.get(&client.agent)?.holder();
             client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
         }
-        let (request, _) = client.open.get_or_insert_with(|| {
-            client.number.0 += 1;
-            let read = self.rng.chance_ppm(client.reads_ppm);
-            let bytes =
-                if read { Bytes::new() } else { Bytes::copy_from_slice(&(1 + self.rng.below(9)).to_le_bytes()) };
-            let request = Request {
-                agent: client.agent,
-                client: client.id,
-                number: client.number,
-                seen: client.seen,
-                read,
-                bytes,
-            };
-            self.observer.borrow_mut().checker.invoked(&request);
-            (request, self.now)
-        });
+        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.now));
+        let client = &mut self.clients[place];
         let (host, packet) = (client.host, Packet::Node(Message::Request(request.clone())));
+        client.open = Some((request, began));
         self.send(OUTSIDE, host, packet);
         self.set_timer(place, TIMEOUT);
     }
@@ -147,6 +134,16 @@ impl World {
             Reply::Overloaded | Reply::TooLarge => AFTER_REFUSAL,
         };
         self.set_timer(place, wait);
+    }
+
+    fn next_request(&mut self, place: usize) -> Request {
+        let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[place];
+        let read = self.rng.chance_ppm(reads_ppm);
+        let bytes = if read { Bytes::new() } else { self.request_to(agent) };
+        self.clients[place].number.0 += 1;
+        let request = Request { agent, client, number: self.clients[place].number, seen, read, bytes };
+        self.observer.borrow_mut().checker.invoked(&request);
+        request
     }
 
     fn set_timer(&mut self, place: usize, wait: Span) {

@@ -3,10 +3,11 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
 
+use super::effects::DEVICE;
 use super::named::{self, SOURCE, TARGET, agent, room};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
-use crate::data::MAX_SESSIONS;
+use crate::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use crate::node::Step;
 use crate::topology::Topology;
 use crate::types::{AgentId, Resources, Zone};
@@ -76,7 +77,7 @@ impl Dice {
     }
 }
 
-/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds.
+/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds. Each third seed has effects.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
     let mut dice = Dice(Rng::new(seed, 2));
@@ -106,7 +107,7 @@ pub fn heavy(seed: u64) -> Script {
     };
     let steps = (0..8 + seed % 13).map(step).collect();
     let sessions = if dice.one_in(4) { 1 } else { MAX_SESSIONS };
-    Script {
+    let script = Script {
         seed,
         founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
@@ -124,12 +125,47 @@ pub fn heavy(seed: u64) -> Script {
             (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
         ],
         sessions,
+        routes: Vec::new(),
+        mailbox_bytes: MAILBOX_BYTES,
         old: if dice.one_in(4) { Nodes::of(&[1, nodes]) } else { Nodes(0) },
         directory: false,
         steps,
         promise: None,
         regions: Vec::new(),
+    };
+    if seed % 3 == 2 { with_effects(script) } else { script }
+}
+
+/// Turns some agents into relays. Their routes fork, return to the sender, and end at the device or at no one.
+fn with_effects(mut script: Script) -> Script {
+    let mut dice = Dice(Rng::new(script.seed, 7));
+    let count = script.agents.len() as u32;
+    let sure = dice.number(1, count);
+    let relays: Vec<u32> = (1..=count).filter(|number| *number == sure || dice.one_in(2)).collect();
+    for (number, spec) in (1..).zip(&mut script.agents).filter(|(number, _)| relays.contains(number)) {
+        let Spec { name, program, .. } = named::relay(number);
+        (spec.name, spec.program) = (name, program);
+        script.clients.push((AgentId(number.into()), 0));
     }
+    for relay in relays.iter().flat_map(|relay| [AgentId((*relay).into()); 3]) {
+        let mut route = String::new();
+        let hops = dice.number(1, 4);
+        for hop in 1..=hops {
+            for separator in [',', ' '].into_iter().skip(dice.number(0, 1) as usize) {
+                let number = match dice.number(1, 40) {
+                    1 => None,
+                    2..=8 => Some(0),
+                    _ if hop == hops => Some(dice.number(1, count)),
+                    _ => relays.get(dice.0.below(relays.len() as u64) as usize).copied(),
+                };
+                let agent = |number: u32| script.agents.get((number as usize).wrapping_sub(1));
+                route += number.map_or("nobody", |number| agent(number).map_or(DEVICE, |spec| &spec.name));
+                route.push(separator);
+            }
+        }
+        script.routes.push((relay, route));
+    }
+    Script { mailbox_bytes: dice.pick([256, 512, 2_048]), ..script }
 }
 
 /// Three or four regions with heavy faults of their own, and as many faults and commands in the global group.

@@ -66,7 +66,7 @@ impl StateMachine for Observed {
             }
             Self::Data(group, observer) => {
                 let applied = group.apply(entry);
-                observer.borrow_mut().checker.data_applied(entry, group);
+                observer.borrow_mut().checker.data_applied(entry, applied.as_ref(), group);
                 applied
             }
         }
@@ -180,6 +180,12 @@ impl Machine {
         (raft.role() == Role::Leader).then(|| raft.current_term())
     }
 
+    /// Its replica of the data group, while it runs.
+    pub fn data(&self) -> Option<&DataGroup> {
+        let replica = self.replicas[Group::Data as usize].as_ref().filter(|_| self.node.is_some())?;
+        if let Observed::Data(group, _) = replica.machine() { Some(group) } else { None }
+    }
+
     pub fn on_wake(&mut self, time: Time, out: &mut Outbox) {
         let now = self.now(time);
         for group in [Group::Cluster, Group::Data] {
@@ -194,6 +200,7 @@ impl Machine {
         if let Some(node) = self.node.as_mut().filter(|node| node.next_tick() <= now.mono) {
             node.tick(now.mono, &mut out.effects);
             self.lead(now, out);
+            self.deliver(now, out);
         }
     }
 
@@ -222,8 +229,19 @@ impl Machine {
         if let Err(broken) = stepped {
             out.broken = Some((Invariant::RaftRuns, broken.to_string()));
         }
-        if group == Group::Cluster && replica.protocol().commit_index() > committed {
-            self.lead(now, out);
+        match group {
+            _ if replica.protocol().commit_index() <= committed => {}
+            Group::Cluster => self.lead(now, out),
+            Group::Data => self.deliver(now, out),
+        }
+    }
+
+    fn deliver(&mut self, now: Now, out: &mut Outbox) {
+        let leads = self.leads(Group::Data).is_some();
+        if let (Some(node), Some(replica)) = (&mut self.node, &self.replicas[Group::Data as usize])
+            && let Observed::Data(group, _) = replica.machine()
+        {
+            node.deliver(now.mono, leads.then_some(group), &mut out.effects);
         }
     }
 

@@ -9,6 +9,7 @@
 mod check;
 mod clients;
 pub mod draw;
+mod effects;
 mod faults;
 mod live;
 mod machine;
@@ -35,7 +36,7 @@ pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
 
-use crate::agent::{Change, Fault, Runtime, State};
+use crate::agent::{Change, Effect, Ran, Runtime, State};
 use crate::cluster::{Choice, Chore, Decision, Role};
 use crate::join::Departure;
 use crate::node::Event;
@@ -48,26 +49,34 @@ pub struct Options {
     pub rules: Rules,
     /// Whether the report has a time line.
     pub tell: bool,
-    /// It runs the program `counter`. The default is a twin in Rust, which gives the same run in less time.
+    /// It runs the programs `counter` and `relay`. The default has twins in Rust, which give the same run in less time.
     pub runtime: Arc<dyn Runtime>,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { rules: Rules::default(), tell: false, runtime: Arc::new(Counter) }
+        Self { rules: Rules::default(), tell: false, runtime: Arc::new(Twins) }
     }
 }
 
 #[derive(Debug)]
-struct Counter;
+struct Twins;
 
-impl Runtime for Counter {
-    fn call(&self, _program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+impl Runtime for Twins {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
         let number = |bytes: &Bytes| bytes[..].try_into().ok().map(u64::from_le_bytes);
-        let (key, added) = (Bytes::from_static(b"count"), number(request));
+        let relays = program == effects::RELAY;
+        let added = if relays { request.first().map(|_| 1) } else { number(request) };
+        let key = Bytes::from_static(b"count");
         let count = state.get(&key).and_then(number).unwrap_or(0).wrapping_add(added.unwrap_or(0));
         let count = Bytes::copy_from_slice(&count.to_le_bytes());
-        Ok((count.clone(), Change(added.map(|_| (key, Some(count))).into_iter().collect())))
+        let mut ran = Ran::answering(Ok(count.clone()));
+        ran.change = Change(added.map(|_| (key, Some(count))).into_iter().collect());
+        if let Some(space) = request.iter().position(|byte| relays && *byte == b' ') {
+            let effect = |name| Effect { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
+            ran.effects = request[..space].split(|byte| *byte == b',').map(effect).collect();
+        }
+        ran
     }
 }
 
@@ -167,6 +176,16 @@ counters! {
     moves_by_choice,
     /// Global agents that a region began to run.
     adoptions,
+    /// Effects that ran at an agent.
+    effects_run,
+    /// Effects that had to wait for room in a further mailbox.
+    effects_waited,
+    /// Effects that failed, because their wait would have closed a circle.
+    effects_failed,
+    /// Requests of clients that met a full mailbox.
+    mailbox_full,
+    /// Effects that the device read again.
+    device_repeats,
 }
 
 impl Coverage {

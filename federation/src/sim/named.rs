@@ -6,9 +6,10 @@
 use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::check::{Invariant, PROGRAM};
+use super::effects::RELAY;
 use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
-use crate::data::MAX_SESSIONS;
+use crate::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use crate::node::Step;
 use crate::rules::Rule;
 use crate::types::{AgentId, Resources, Zone};
@@ -151,6 +152,33 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
                 VOTERS.iter().map(|voter| at(3_000, Action::Crash(NodeId(*voter), FOREVER))).collect();
             (script, Invariant::Progress)
         }
+        Rule::EffectsWithRecord => (relays(&["counter-2 "], zombie), Invariant::EffectIsRecorded),
+        Rule::TakeFirst => {
+            let slow = delay(3_000, VOTERS, &[5], Traffic::Any, 600, 300);
+            (relays(&["counter-2 "], [slow]), Invariant::EffectRunsOnce)
+        }
+        Rule::RepeatEffects => {
+            (relays(&["counter-2 "], [lose(3_000, VOTERS, &[5], Traffic::Any, 400)]), Invariant::Progress)
+        }
+        Rule::BoundMailbox => (relays(&["nobody "], [at(4_000, Action::Heal)]), Invariant::MailboxFits),
+        Rule::WaitForRoom => {
+            let mut script = relays(&["relay-2 counter-3 ", ""], [at(3_000, Action::Crash(NodeId(6), FOREVER))]);
+            script.clients.truncate(1);
+            (script, Invariant::EffectRunsOnce)
+        }
+        Rule::NoCircularWait => {
+            let doubling = "relay-2,relay-2 relay-1,relay-1 ".repeat(4);
+            (relays(&[&doubling, ""], [at(3_000, Action::Heal)]), Invariant::Progress)
+        }
+        Rule::WaitHasTurn => {
+            // a1 runs on the data group's only voter, so it would win each free place.
+            let flood = format!("relay-1 {} ", ["counter-3"; 16].join(","));
+            let script = relays(&[&flood, "relay-2 counter-3 "], [at(4_000, Action::Heal)]);
+            (Script { data_voters: vec![SOURCE], latency: (millis(30), millis(40)), ..script }, Invariant::Progress)
+        }
+        Rule::AcknowledgeByNumber => {
+            (relays(&["device "], [delay(3_000, &[0], VOTERS, Traffic::Data, 300, 1_000)]), Invariant::EffectRunsOnce)
+        }
         Rule::DecideByLog => {
             let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
             (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
@@ -187,6 +215,16 @@ fn end_during_start() -> Script {
 fn host_returns() -> Script {
     let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
     with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
+}
+
+/// A relay with a writer for each route, and then a counter, on n4, n5 and n6. Clients fill a mailbox with two effects.
+fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    let count = routes.len() as u32;
+    let spec =
+        |number| Spec { data: vec![NodeId(3 + number)], ..if number > count { agent(number) } else { relay(number) } };
+    let routes: Vec<_> = (1..).map(AgentId).zip(routes.iter().map(|route| String::from(*route))).collect();
+    let clients = routes.iter().map(|(relay, _)| (*relay, 0)).collect();
+    Script { agents: (1..=count + 1).map(spec).collect(), clients, routes, mailbox_bytes: 512, ..with(steps) }
 }
 
 /// Three regions that begin like any other script. The global counter g1 runs in the first.
@@ -227,6 +265,8 @@ pub(crate) fn calm() -> Script {
         old: Nodes(0),
         directory: false,
         sessions: MAX_SESSIONS,
+        routes: Vec::new(),
+        mailbox_bytes: MAILBOX_BYTES,
         steps: Vec::new(),
         promise: None,
         regions: Vec::new(),
@@ -249,6 +289,11 @@ pub(crate) fn agent(number: u32) -> Spec {
         data: vec![SOURCE],
         ..Spec::default()
     }
+}
+
+/// The same as a relay.
+pub(super) fn relay(number: u32) -> Spec {
+    Spec { name: format!("relay-{number}"), program: RELAY.into(), ..agent(number) }
 }
 
 fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {

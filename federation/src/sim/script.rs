@@ -33,7 +33,7 @@ pub struct Script {
     pub loss_ppm: u32,
     /// Whether clocks drift as far as the leases allow.
     pub drift: bool,
-    /// The agents a1, a2, …. They run the program `counter`.
+    /// The agents a1, a2, …. They run the program `counter` or `relay`.
     pub agents: Vec<Spec>,
     /// Each client's agent, and how many of a million requests are reads.
     pub clients: Vec<(AgentId, u32)>,
@@ -43,6 +43,10 @@ pub struct Script {
     pub directory: bool,
     /// The most sessions of one agent.
     pub sessions: usize,
+    /// A relay, and a text that its clients put before their numbers, such as `"relay-2 counter-1,device "`.
+    pub routes: Vec<(AgentId, String)>,
+    /// In place of [`MAILBOX_BYTES`](crate::data::MAILBOX_BYTES).
+    pub mailbox_bytes: u64,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
     /// What this run promises about the failure detector.

@@ -44,11 +44,12 @@ fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair
 }
 
 #[test]
-fn the_webassembly_counter_and_a_time_line_change_nothing_in_a_run() {
-    let script = named::script("host-lost").unwrap();
-    let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
-    assert!(told.coverage.records > 10);
-    assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
+fn the_webassembly_programs_and_a_time_line_change_nothing_in_a_run() {
+    for script in ["host-lost", "no-circular-wait"].map(|name| named::script(name).unwrap()) {
+        let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
+        assert!(told.coverage.records > 10);
+        assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
+    }
 }
 
 #[test]

@@ -89,7 +89,8 @@ impl World {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
-        let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        checker.mailboxes.limit = script.mailbox_bytes;
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
         // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
@@ -105,7 +106,10 @@ impl World {
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
                 Observed::Data(
-                    DataGroup::new(options.rules).with_sessions(script.sessions).with_chunks(chunk),
+                    DataGroup::new(options.rules)
+                        .with_sessions(script.sessions)
+                        .with_chunks(chunk)
+                        .with_mailboxes(script.mailbox_bytes),
                     observer.clone(),
                 ),
             ],
@@ -166,6 +170,7 @@ impl World {
     pub fn report(mut self) -> Report {
         let checker = &mut self.observer.borrow_mut().checker;
         self.coverage.records = checker.records();
+        self.coverage.add(&checker.mailboxes.coverage);
         let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
         Report {
             violation,
@@ -335,7 +340,8 @@ impl World {
     fn on_outside(&mut self, packet: Packet) {
         if let Packet::Reply(client, number, reply) = packet {
             self.on_reply(client, number, &reply);
-        } else if let Packet::Told(_, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) = packet
+        } else if let Packet::Told(Group::Cluster, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) =
+            packet
             && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
         {
             self.note(Line::Refused(refusal));
@@ -344,6 +350,7 @@ impl World {
 
     fn review(&mut self) {
         self.spawn();
+        self.review_effects();
         if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
             match self.unsettled() {
                 None => self.settled = true,
@@ -389,6 +396,9 @@ impl World {
         }
         if let Some(chore) = cluster.chores.first() {
             return Some(format!("the data group does not learn that {chore}"));
+        }
+        if let Some(what) = self.observer.borrow().checker.mailboxes.undelivered(cluster) {
+            return Some(what);
         }
         // The checker has seen to it that no node fits a pending agent.
         let pending = |client: &Client| {

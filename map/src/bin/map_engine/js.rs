@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_federation::agent::{Change, Fault, Runtime, State};
+use quorumscope_federation::agent::{Change, Fault, Ran, Runtime, State};
 use quorumscope_federation::scenario::MAX_BYTES;
 use quorumscope_map::examples;
 use serde::Serialize;
@@ -28,7 +28,7 @@ extern "C" {
 struct Browser;
 
 impl Runtime for Browser {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
         let change = core::cell::RefCell::new(Change::default());
         let get = |key: Vec<u8>| {
             let changed = change.borrow().0.get(&key[..]).cloned();
@@ -37,8 +37,9 @@ impl Runtime for Browser {
         let mut set = |key: Vec<u8>, value: Option<Vec<u8>>| {
             change.borrow_mut().0.insert(key.into(), value.map(Bytes::from));
         };
-        let answer = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap)?.ok_or(Fault::NoProgram)?;
-        Ok((answer.into(), change.take()))
+        let ran = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap);
+        let answer = ran.and_then(|answer| answer.map(Bytes::from).ok_or(Fault::NoProgram));
+        Ran { change: change.take(), ..Ran::answering(answer) }
     }
 }
 

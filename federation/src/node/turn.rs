@@ -1,0 +1,147 @@
+//! How long may agents keep a node's thread?
+//!
+//! Programs run on the thread that also runs Raft and renews the lease. So each turn of that thread gives all agents
+//! together a budget of fuel. When it is spent, requests wait in their agents' queues. The next turns serve those agents
+//! in a circle, so an agent with costly requests delays the others but does not starve them.
+
+use core::ops::Bound::{Excluded, Unbounded};
+use std::collections::BTreeSet;
+
+use quorumscope_core::types::Mono;
+
+use super::{Effect, Node};
+use crate::agent::FUEL;
+use crate::types::AgentId;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Turn {
+    /// What is left. `None` means that the node's program makes no turns.
+    fuel: Option<u64>,
+    /// The agents whose requests wait for fuel.
+    waiting: BTreeSet<AgentId>,
+    last: AgentId,
+}
+
+impl Turn {
+    /// Whether a request may begin. If not, a later turn drives this agent.
+    pub(super) fn admits(&mut self, agent: AgentId) -> bool {
+        self.waiting.extend((self.fuel == Some(0)).then_some(agent));
+        self.fuel != Some(0)
+    }
+
+    pub(super) fn spend(&mut self, fuel: u64) {
+        self.fuel = self.fuel.map(|left| left.saturating_sub(fuel));
+    }
+
+    fn next(&mut self) -> Option<AgentId> {
+        let next = self.waiting.range((Excluded(self.last), Unbounded)).next().or(self.waiting.first());
+        self.last = *next.filter(|_| self.fuel != Some(0))?;
+        self.waiting.take(&self.last)
+    }
+}
+
+impl Node {
+    /// Begins a turn. Until the next one, requests begin only while they have used less than [`FUEL`] together.
+    ///
+    /// Without this call nothing limits them. That suits a simulation, in which they take no time.
+    pub fn begin_turn(&mut self, now: Mono, out: &mut Vec<Effect>) {
+        let (copies, mut cx) = self.context(now, out);
+        cx.turn.fuel = Some(FUEL);
+        while let Some(agent) = cx.turn.next() {
+            copies.entry(agent).and_modify(|copy| copy.drive(&mut cx));
+        }
+    }
+
+    /// Whether requests wait for the next turn, which should then begin at once.
+    #[must_use]
+    pub fn wants_turn(&self) -> bool {
+        !self.turn.waiting.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber};
+
+    use super::super::copy::AgentCopy;
+    use super::super::{Config, Message, Request};
+    use super::*;
+    use crate::agent::Wasm;
+    use crate::cluster::{Assignment, Role};
+    use crate::data::{Loaded, Outcome};
+    use crate::join::Genesis;
+    use crate::types::{Epoch, Seq, encode};
+
+    const NOW: Mono = Mono(0);
+    const HOST: NodeId = NodeId(1);
+
+    /// A host that serves one agent for each program.
+    fn host(programs: &[&str]) -> Node {
+        let mut runtime = Wasm::shipped();
+        let spin = r#"(module (memory 1) (func (export "handle")
+            (loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))))"#;
+        runtime.install("spin", spin.as_bytes()).unwrap();
+        runtime.install("wide", br#"(module (memory 256) (func (export "handle")))"#).unwrap();
+        let config = Config {
+            id: HOST,
+            cluster_voters: vec![HOST],
+            data_voters: vec![HOST],
+            application: None,
+            timing: Genesis { nonce: 0, founders: Vec::new(), topology: None }.timing(),
+            rules: Default::default(),
+            runtime: Arc::new(runtime),
+        };
+        let (mut node, mut out) = (Node::start(config, Incarnation(1), NOW), Vec::new());
+        let (copies, mut cx) = node.context(NOW, &mut out);
+        for (agent, program) in (1..).map(AgentId).zip(programs) {
+            let assignment = Assignment {
+                agent,
+                name: String::new(),
+                program: (*program).into(),
+                need: Default::default(),
+                role: Role::Holder,
+                reservation: LogIndex(1),
+                epoch: Epoch(1),
+                holder: Some(HOST),
+                moving: None,
+            };
+            let copy = copies.entry(agent).or_insert(AgentCopy::new(assignment.clone()));
+            copy.assign(assignment, &mut cx);
+            copy.on_answer(&encode(&Outcome::Resumed(Loaded::default())), &mut cx);
+        }
+        node
+    }
+
+    /// Sends a read to each of these agents in one turn. Returns the agents that answer in each turn.
+    fn turns(mut node: Node, agents: &[u64]) -> Vec<Vec<u64>> {
+        let (mut turns, mut out) = (Vec::<Vec<u64>>::new(), Vec::new());
+        node.begin_turn(NOW, &mut out);
+        for (client, agent) in (1..).map(ClientId).zip(agents) {
+            let (agent, number, bytes) = (AgentId(*agent), RequestNumber(*agent), Bytes::new());
+            let request = Request { agent, client, number, seen: Seq(0), read: true, bytes };
+            node.receive(NOW, HOST, Message::Request(request), &mut out);
+        }
+        while !out.is_empty() {
+            let number = |effect| if let Effect::Reply(_, number, _) = effect { number.0 } else { 0 };
+            turns.push(out.drain(..).map(number).collect());
+            assert_eq!(node.wants_turn(), turns.concat().len() < agents.len());
+            node.begin_turn(NOW, &mut out);
+        }
+        turns
+    }
+
+    #[test]
+    fn a_turn_runs_one_request_that_uses_all_its_fuel_and_the_agents_take_turns() {
+        let turns = turns(host(&["spin", "spin", "counter"]), &[1, 1, 1, 2, 2, 3, 3]);
+        assert_eq!(turns, [&[1][..], &[1], &[2], &[3, 3, 1], &[2]]);
+    }
+
+    #[test]
+    fn a_turn_runs_many_cheap_requests_and_few_that_need_much_memory() {
+        assert_eq!(turns(host(&["counter"]), &[1; 100]).len(), 1);
+        assert_eq!(turns(host(&["wide"]), &[1; 4]), [[1, 1], [1, 1]]);
+    }
+}
