@@ -102,6 +102,16 @@ rules! {
     SchedulerVersion = "scheduler-version", Safety;
     /// A verdict starts no agent: only an entry of the log does.
     DecideByLog = "decide-by-log", Safety;
+    /// A demotion or a quarantine leaves a majority of voters that are up.
+    KeepMajority = "keep-majority", Liveness;
+    /// A leader changes its group's members only after it has read the decision in its own term.
+    ReadVotersFirst = "read-voters-first", Safety;
+    /// The voters tell all nodes who votes.
+    AnnounceVoters = "announce-voters", Liveness;
+    /// The log refuses a node that starts with another disk than before.
+    SameDisk = "same-disk", Safety;
+    /// A replica with an empty store stays silent until the log has accepted its node.
+    EmptyStoreWaits = "empty-store-waits", Safety;
     /// A host of a global agent also needs a lease from the global group.
     RegionLease = "region-lease", Safety;
     /// A gateway reports that its region has stopped an agent only after the region's log says so.

@@ -125,6 +125,8 @@ pub struct Life {
     pub start: Incarnation,
     /// How often this process was declared dead.
     pub deaths: u32,
+    /// A number that was drawn when the node's disk was formatted.
+    pub disk: u32,
 }
 
 /// What a node is to the groups.

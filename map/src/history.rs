@@ -319,7 +319,11 @@ impl History {
                 let hosted = self.tracks.values_mut().filter(|track| track.host == Some(*node));
                 hosted.for_each(|track| track.cause = Some(entry.clone()));
             }
-            Decision::Joined(_) | Decision::Reported(..) | Decision::Done(_) | Decision::Upgraded(_) => {}
+            Decision::Joined(_)
+            | Decision::Vote(..)
+            | Decision::Reported(..)
+            | Decision::Done(_)
+            | Decision::Upgraded(_) => {}
             // The map shows one cluster.
             Decision::Adopted(..) | Decision::Released(_) => {}
         }

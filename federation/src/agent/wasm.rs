@@ -29,7 +29,7 @@ pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The most elements of its table.
 const MAX_TABLE: usize = 10_000;
 /// The longest program, which bounds the time to compile it.
-pub const MAX_PROGRAM_BYTES: usize = 4 << 20;
+pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
 /// The programs that come with the crate.
 const SHIPPED: [(&str, &str); 3] = [
@@ -41,8 +41,8 @@ const SHIPPED: [(&str, &str); 3] = [
 /// Why a program cannot be installed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProgramError {
-    /// It is longer than 4 MiB.
-    #[error("the program is longer than 4 MiB: make it smaller")]
+    /// It is longer than 1 MiB.
+    #[error("the program is longer than 1 MiB: make it smaller")]
     TooLong,
     /// It cannot be read, validated or instantiated.
     #[error("this is not a WebAssembly agent that exports `handle` and imports only from `agent`: {0}")]

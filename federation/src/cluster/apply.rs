@@ -54,6 +54,7 @@ impl ClusterGroup {
             }
             Command::Quarantine(node) => {
                 self.trust(node)?;
+                self.demote_for_quarantine(node)?;
                 self.state.roster.quarantine(node);
                 self.order(Chore::Ban(node));
                 match self.state.is_up(node) {
@@ -64,6 +65,9 @@ impl ClusterGroup {
             Command::End(agent) => self.on_end(agent)?,
             Command::Mirror(mirror) => self.on_mirror(mirror)?,
             Command::Leave(node) => self.on_leave(node)?,
+            Command::Promote(node) => self.on_promote(node)?,
+            Command::Demote(node) => self.on_demote(node)?,
+            Command::Aligned(node, index, group) => self.on_aligned(node, index, group)?,
             Command::Resign(node, life) => {
                 self.trust(node)?;
                 let member = self.state.members.get(&node);
@@ -91,6 +95,10 @@ impl ClusterGroup {
     /// A later life proves that the earlier one is over, so its agents need not wait for a lease to end.
     fn on_up(&mut self, node: NodeId, life: Life) -> Result<(), Refusal> {
         self.trust(node)?;
+        let disk = self.state.members.get(&node).map_or(life.disk, |member| member.life.disk);
+        if disk != life.disk && self.rules.on(Rule::SameDisk) {
+            return Err(Refusal::OtherDisk(node));
+        }
         if let Some(member) = self.state.members.get(&node).filter(|member| member.life >= life) {
             return require(member.life == life);
         }
@@ -210,7 +218,7 @@ impl ClusterGroup {
     }
 
     /// Refuses a node whose statements do not count.
-    fn trust(&self, node: NodeId) -> Result<(), Refusal> {
+    pub(super) fn trust(&self, node: NodeId) -> Result<(), Refusal> {
         let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
         match (admission.quarantined, admission.departure) {
             (true, _) => Err(Refusal::Quarantined(node)),

@@ -31,11 +31,15 @@ impl ClusterGroup {
         let known = self.state.knows.get_mut(&node).ok_or(Refusal::Outdated)?;
         require(version > *known)?;
         *known = version;
+        self.upgrade();
+        Ok(())
+    }
+
+    pub(super) fn upgrade(&mut self) {
         if let Some(least) = self.state.knows.values().copied().min().filter(|least| *least > self.state.scheduler) {
             self.state.scheduler = least;
             self.decisions.push(Decision::Upgraded(least));
         }
-        Ok(())
     }
 
     /// The log time of the next look, if the scheduler moves agents by choice.

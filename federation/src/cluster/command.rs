@@ -3,7 +3,7 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Health, Mirror, Mode, Move, Role, Spec};
+use super::{Health, Mirror, Mode, Move, Role, Spec, Vote};
 use crate::detector::Verdict;
 use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
@@ -54,6 +54,12 @@ pub enum Command {
     Knows(NodeId, Version),
     /// A gateway tells its region which global agents it holds. It repeats the command until it succeeds.
     Mirror(Mirror),
+    /// An operator gives a node a vote.
+    Promote(NodeId),
+    /// An operator takes a node's vote. The node may be dead.
+    Demote(NodeId),
+    /// A leader reports that its group has the voters that the entry at this index has decided.
+    Aligned(NodeId, LogIndex, u8),
 }
 
 /// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
@@ -118,7 +124,7 @@ pub enum Refusal {
     #[error("no other node fits the agent: add a node or free one")]
     NoTarget,
     /// The node has a vote.
-    #[error("{0} votes, and a federation cannot change its voters: move its agents away and keep it")]
+    #[error("{0} still has a vote: demote it first, and wait until that is done")]
     Votes(NodeId),
     /// The node has left.
     #[error("{0} has left the cluster: join the machine as a new node")]
@@ -132,6 +138,18 @@ pub enum Refusal {
     /// The region has taken the [`Mirror`] in, but a host still has a copy that the list lacks.
     #[error("a host still has a copy of {0}: ask again")]
     Releasing(AgentId),
+    /// The node is not up, or it leaves.
+    #[error("{0} is not up, or is leaving: start it, or promote another node")]
+    CannotVote(NodeId),
+    /// The cluster has nine voters or more.
+    #[error("a federation takes no more than 9 voters: demote one first")]
+    TooManyVoters,
+    /// Too few of the other voters are up.
+    #[error("without {0} the voters would lose their majority: start or replace the other voters first")]
+    NoMajority(NodeId),
+    /// The node has been up with another disk.
+    #[error("{0} has lost its data folder: remove it, and join the machine as a new node")]
+    OtherDisk(NodeId),
 }
 
 /// Why a node got a copy.
@@ -208,6 +226,8 @@ pub enum Decision {
     Adopted(AgentId, Epoch),
     /// The region no longer holds a global agent. Its host deletes the copy.
     Released(AgentId),
+    /// A node's vote has changed.
+    Vote(NodeId, Vote),
 }
 
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.

@@ -14,6 +14,7 @@ mod region;
 mod settle;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
 pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
 pub use region::{MAX_GLOBAL_AGENTS, Mirror};
+pub use voters::{Vote, Voters};
 
 use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
@@ -235,6 +237,10 @@ pub struct Cluster {
     pub chores: BTreeSet<Chore>,
     /// The version of the scheduler.
     pub scheduler: Version,
+    /// The nodes that vote.
+    pub voters: Voters,
+    /// The groups that have reported the latest decision about the voters.
+    aligned: BTreeSet<u8>,
     /// In a region: the index of the latest [`Mirror`].
     mirrored: LogIndex,
     /// Each voter, with the latest version that it knows.
@@ -320,10 +326,13 @@ impl Cluster {
 }
 
 /// A replica's state of the cluster group. A read takes a [`NodeId`] and gives its optional [`View`].
+/// An empty read gives the [`Voters`].
 #[derive(Clone, Debug)]
 pub struct ClusterGroup {
     rules: Rules,
     explains: bool,
+    /// The number of groups that the voters run.
+    groups: u8,
     /// The latest version that this replica's program knows. It counts only without the rule `scheduler-version`.
     pub(crate) program: Version,
     state: Cluster,
@@ -336,7 +345,7 @@ impl ClusterGroup {
     /// The state before the first entry.
     #[must_use]
     pub fn new(genesis: &Genesis, rules: Rules) -> Self {
-        let voters = genesis.founders.iter().filter(|founder| founder.profile.kind == Kind::Voter);
+        let voters = Voters::new(genesis);
         let state = Cluster {
             index: LogIndex::ZERO,
             log_time: Wall(0),
@@ -349,7 +358,9 @@ impl ClusterGroup {
             born: AgentId(0),
             scheduler: Version::FIRST,
             mirrored: LogIndex::ZERO,
-            knows: voters.map(|voter| (voter.node, Version::FIRST)).collect(),
+            knows: voters.votes.keys().map(|voter| (*voter, Version::FIRST)).collect(),
+            voters,
+            aligned: BTreeSet::new(),
             round: (Wall(0), AgentId(0)),
             chores: BTreeSet::new(),
             hosted: BTreeSet::new(),
@@ -360,6 +371,7 @@ impl ClusterGroup {
         Self {
             rules,
             explains: false,
+            groups: 2,
             program: Version::LATEST,
             board: state.board(rules),
             state,
@@ -411,6 +423,9 @@ impl Machine for ClusterGroup {
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
+        if query.is_empty() {
+            return encode(&self.state.voters);
+        }
         encode(&decode(query).and_then(|node| self.state.view(node)))
     }
 

@@ -121,7 +121,7 @@ fn an_ended_agent_frees_its_room_and_then_its_name_but_never_its_number() {
 }
 
 #[test]
-fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_cannot_leave() {
+fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_must_lose_its_vote_first() {
     let (mut group, node) = (group(1), NodeId(1));
     assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(Refusal::Votes(NodeId(3))));
     run(&mut group, Command::Spawn(vec![Spec { replicas: 3, ..spec("a") }])).unwrap();
@@ -171,4 +171,39 @@ fn moves_by_choice_wait_for_all_voters_a_steady_node_a_rested_agent_and_the_move
     moving(minutes(18), up(3));
     assert_eq!(moving(minutes(26), None), [0; 0], "both rest");
     assert_eq!(moving(minutes(27), None), [2]);
+}
+
+/// The groups report the latest decision about the voters, through n3.
+fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
+    let index = group.state.voters.index;
+    groups.for_each(|number| run(group, Command::Aligned(NodeId(3), index, number)).unwrap());
+}
+
+#[test]
+fn a_change_of_the_voters_ends_when_each_group_has_reported_the_latest_decision() {
+    let (mut group, [one, two, three]) = (group(1).with_groups(3), [1, 2, 3].map(NodeId));
+    run(&mut group, Command::Promote(one)).unwrap();
+    assert_eq!(run(&mut group, Command::Demote(three)), Err(Refusal::NoMajority(three)), "n1 may not have caught up");
+    let first = group.state.voters.index;
+    align(&mut group, 0..2);
+    [Command::Promote(two), Command::Demote(one)].into_iter().for_each(|command| run(&mut group, command).unwrap());
+    assert_eq!(run(&mut group, Command::Aligned(three, first, 2)), Err(Refusal::Outdated));
+    align(&mut group, 1..3);
+    assert_eq!(run(&mut group, Command::Leave(one)), Err(Refusal::Votes(one)));
+    align(&mut group, 0..1);
+    assert_eq!((group.state.voters.counted(), group.state.voters.are_changing()), (vec![two, three], false));
+    run(&mut group, Command::Leave(one)).unwrap();
+    assert_eq!(run(&mut group, Command::Promote(one)), Err(Refusal::Left(one)));
+}
+
+#[test]
+fn of_two_quarantines_at_once_only_the_first_passes_and_it_takes_the_vote() {
+    let (mut group, [one, two, three]) = (group(1), [1, 2, 3].map(NodeId));
+    [one, two].into_iter().for_each(|node| run(&mut group, Command::Promote(node)).unwrap());
+    align(&mut group, 0..2);
+    run(&mut group, Command::Quarantine(one)).unwrap();
+    assert_eq!(run(&mut group, Command::Quarantine(two)), Err(Refusal::NoMajority(two)));
+    align(&mut group, 0..2);
+    assert_eq!(group.state.voters.counted(), [two, three]);
+    assert!(group.state.is_up(two));
 }

@@ -242,7 +242,13 @@ impl Roster {
             return Err(JoinRefusal::NoProof);
         }
         if let Some(user) = self.members.values().find(|member| member.token == Some(token.key)) {
-            return if user.applicant == applicant { Ok(()) } else { Err(JoinRefusal::Reused(user.applicant.node)) };
+            // A promotion changes the kind.
+            let profile = Profile { kind: user.applicant.profile.kind, ..applicant.profile };
+            return if user.applicant == (Applicant { profile, ..applicant }) {
+                Ok(())
+            } else {
+                Err(JoinRefusal::Reused(user.applicant.node))
+            };
         }
         let mut members = self.members.values().map(|member| member.applicant);
         let rival = members.find(|member| member.node == applicant.node || member.key == applicant.key);
@@ -281,6 +287,10 @@ impl Roster {
         self.members.entry(node).and_modify(|member| member.departure = Some(departure));
     }
 
+    pub(crate) fn set_kind(&mut self, node: NodeId, kind: Kind) {
+        self.members.entry(node).and_modify(|member| member.applicant.profile.kind = kind);
+    }
+
     fn check_issuer(&self, token: &Token) -> Result<(), JoinRefusal> {
         let grant = token.grant;
         if grant.cluster != self.cluster {
@@ -296,7 +306,9 @@ impl Roster {
         if issuer.departure == Some(Departure::Left) {
             return Err(JoinRefusal::IssuerLeft(grant.issuer));
         }
-        if !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
+        // A voter may grant everything. Otherwise no node could invite once the founders are gone.
+        let votes = issuer.applicant.profile.kind == Kind::Voter;
+        if !votes && !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
             return Err(JoinRefusal::IssuerNotEntitled(grant.issuer));
         }
         Ok(())

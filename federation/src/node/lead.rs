@@ -32,6 +32,7 @@ impl Node {
             }
             return;
         };
+        self.learn_voters(&cluster.voters);
         let (rules, timing) = (self.config.rules, self.config.timing);
         let leadership = self.leadership.get_or_insert(Leadership {
             since: now.mono,

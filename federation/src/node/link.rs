@@ -35,6 +35,10 @@ pub(super) enum Topic {
     Resign,
     /// The node's own `Knows`.
     Version,
+    /// A leader's read of the voters.
+    Voters,
+    /// A leader's report about its group's members.
+    Aligned(u8),
     /// The report of a chore.
     Done(Chore),
     /// An agent's history.
@@ -61,6 +65,8 @@ impl Topic {
             | Self::Health(_)
             | Self::Resign
             | Self::Version
+            | Self::Voters
+            | Self::Aligned(_)
             | Self::Done(_) => (Group::Cluster, 0),
             Self::History(agent) if agent.is_global() => (Group::Data, 3),
             Self::History(_) | Self::Chore(_) | Self::Reach => (Group::Data, 1),
@@ -114,6 +120,15 @@ impl Link {
     /// Names the voters of the other level's cluster group and data group.
     pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
         (self.groups[2], self.groups[3]) = (Voters::of(cluster), Voters::of(data));
+    }
+
+    /// Names the present voters of its own two groups.
+    pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
+        for voters in self.groups.iter_mut().take(2) {
+            let kept = Some(voters.guess).filter(|guess| all.contains(guess));
+            *voters = Voters::of(all.to_vec());
+            voters.guess = kept.unwrap_or(voters.guess);
+        }
     }
 
     pub(super) fn is_open(&self, topic: Topic) -> bool {

@@ -7,7 +7,7 @@ use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::Answer;
-use crate::cluster::Refusal;
+use crate::cluster::{Refusal, Voters};
 use crate::detector::{Probe, Verdict};
 use crate::types::{AgentId, Epoch, Seq, sender};
 
@@ -74,6 +74,8 @@ pub enum Message {
     TryData,
     /// The data group has answered the sender.
     DataAnswers,
+    /// The latest decision about the voters that the sender knows. The program passes on only a voter's word.
+    Voters(Voters),
 }
 
 impl Message {

@@ -16,6 +16,7 @@ mod link;
 mod message;
 mod reach;
 mod region;
+mod voters;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use quorumscope_core::types::{Incarnation, Mono, NodeId};
 
 pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
 pub use region::Global;
+pub use voters::counts_before_up;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
 use crate::cluster::{Command, Health, Refusal, View};
@@ -38,15 +40,16 @@ use lead::Leadership;
 use link::{Link, Topic};
 use reach::Reach;
 use region::GlobalLease;
+use voters::Electorate;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Its number.
     pub id: NodeId,
-    /// The voters of the cluster group.
+    /// The first voters of the cluster group, sorted.
     pub cluster_voters: Vec<NodeId>,
-    /// The voters of the data group.
+    /// The first voters of the data group, sorted. After a change both groups have the same voters.
     pub data_voters: Vec<NodeId>,
     /// Its request to join. A founder needs none.
     pub application: Option<Box<Application>>,
@@ -92,6 +95,7 @@ pub struct Node {
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
     reach: Reach,
+    electorate: Electorate,
     global_lease: GlobalLease,
     gateway: Option<Gateway>,
 }
@@ -102,7 +106,7 @@ impl Node {
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
             program: Version::LATEST,
-            life: Life { start, deaths: 0 },
+            life: Life { start, deaths: 0, disk: 0 },
             standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
             lease_end: now,
             was_leased: false,
@@ -116,6 +120,7 @@ impl Node {
             gossip_peers: Vec::new(),
             leadership: None,
             reach: Reach::default(),
+            electorate: Electorate::default(),
             global_lease: GlobalLease::default(),
             gateway: None,
             config,
@@ -189,6 +194,7 @@ impl Node {
             Message::Hint => self.renew_now(now, out),
             Message::TryData => self.on_try_data(now, from, out),
             Message::DataAnswers => self.on_data_answers(now),
+            Message::Voters(voters) => self.learn_voters(&voters),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
                 let refuse = |reply| Effect::Reply(request.client, request.number, reply);
@@ -216,6 +222,8 @@ impl Node {
                 Some((topic @ (Topic::Mirror | Topic::Region), _, answer)) => {
                     self.on_region_answer(now, topic, &answer, out)
                 }
+                Some((Topic::Voters, sent, answer)) => self.on_voters_read(sent, &answer),
+                Some((Topic::Aligned(_), ..)) => {}
                 Some((Topic::Reach, ..)) => self.on_reached(now, out),
                 Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
                 | None => {}
@@ -275,6 +283,7 @@ impl Node {
             }
             (Standing::Started | Standing::Stranded | Standing::Refused, _) | (_, None) => return,
         };
+        self.electorate.accepted |= self.standing == Standing::Started;
         self.renew_now(now, out);
     }
 
@@ -322,7 +331,7 @@ impl Node {
     /// The node is down. Its reservations are gone, so it starts empty.
     fn become_new_life(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
-        self.link.cancel(|topic| !matches!(topic, Topic::Health(_)));
+        self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
         self.life.deaths = self.life.deaths.saturating_add(1);
         (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }

@@ -76,6 +76,12 @@ pub enum Invariant {
     /// A zone that flaps draws no agents in.
     #[error("moves by choice keep their limits")]
     Restraint,
+    /// No leader takes back a change of the voters.
+    #[error("a group changes its members only while the log changes the voters")]
+    Voters,
+    /// A voter keeps its promises.
+    #[error("a node that has lost its disk takes no part in a group")]
+    LostDisk,
 }
 
 /// One agent's accepted records.
@@ -205,6 +211,7 @@ impl Checker {
         if !self.is_first(Group::Data, entry.index, digest) {
             return;
         }
+        self.check_members(Group::Data, entry);
         if self.banned.contains(&node) {
             return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }

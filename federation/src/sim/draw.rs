@@ -76,9 +76,14 @@ impl Dice {
     }
 }
 
-/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds.
+/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds. Half of the scripts also
+/// change the voters.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
+    super::voters::add_changes(faults(seed))
+}
+
+fn faults(seed: u64) -> Script {
     let mut dice = Dice(Rng::new(seed, 2));
     let (nodes, agents) = (dice.number(4, 7), dice.number(1, 4));
     let voters = if nodes > 4 && dice.one_in(5) { 5 } else { 3 };
@@ -142,6 +147,8 @@ pub fn regions(seed: u64) -> Script {
     let region = |number: u32| {
         let mut region = heavy(dice.0.bits());
         region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
+        // A gateway knows only the first voters of its region.
+        region.steps.retain(|(_, it)| !matches!(it, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
         region.steps.truncate(6);
         if number == lost {
             let time = When::At(Time(0) + dice.millis(2_000, 10_000));

@@ -78,7 +78,9 @@ impl World {
         let lasts = match action {
             Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
             Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
-            Action::Upgrade(_) | Action::Skip(_) => Span::from_secs(1),
+            Action::Upgrade(_) | Action::Skip(_) | Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_) => {
+                Span::from_secs(1)
+            }
             Action::Disturb(_)
             | Action::Restart(_)
             | Action::Cut(_)
@@ -138,6 +140,15 @@ impl World {
             Action::Join { stolen } => self.join(stolen),
             Action::End(agent) => self.operate(&Command::End(agent)),
             Action::Leave(node) => self.operate(&Command::Leave(node)),
+            Action::Promote(node) => self.operate(&Command::Promote(node)),
+            Action::Demote(node) => self.operate(&Command::Demote(node)),
+            Action::LoseDisk(node) => {
+                let is_known = self.observer.borrow().checker.cluster.members.contains_key(&node);
+                if let Some(machine) = self.machine(node).filter(|_| is_known) {
+                    machine.lose_disk();
+                    self.at(now, Due::Start(node));
+                }
+            }
             Action::Upgrade(node) => {
                 self.old.0 &= !Nodes::of(&[node.0]).0;
                 if self.machine(node).and_then(|machine| machine.node.take()).is_some() {

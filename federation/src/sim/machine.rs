@@ -23,7 +23,7 @@ use serde::Serialize;
 use super::check::{Checker, Invariant};
 use crate::cluster::{ClusterGroup, Decision};
 use crate::data::DataGroup;
-use crate::node::{Ask, Config, Effect, Group, Message, Node, Reply};
+use crate::node::{Ask, Config, Effect, Group, Message, Node, Reply, counts_before_up};
 
 type RaftMessage = <Raft as Protocol>::Message;
 type Store = DiskImage<<Raft as Protocol>::Hard>;
@@ -60,6 +60,7 @@ impl StateMachine for Observed {
             Self::Cluster(group, observer) => {
                 let (applied, mut observer) = (group.apply(entry), observer.borrow_mut());
                 if observer.checker.cluster_applied(group.state()) {
+                    observer.checker.check_members(Group::Cluster, entry);
                     observer.decisions.extend_from_slice(group.decisions());
                 }
                 applied
@@ -106,6 +107,8 @@ impl Observed {
 pub(super) struct Outbox {
     pub packets: Vec<(NodeId, Packet)>,
     pub effects: Vec<Effect>,
+    /// A message for all other nodes.
+    pub announcement: Option<Message>,
     pub broken: Option<(Invariant, String)>,
 }
 
@@ -113,6 +116,10 @@ pub(super) struct Outbox {
 pub(super) struct Machine {
     config: Config,
     starts: Incarnation,
+    /// How many disks it has lost.
+    disk: u32,
+    /// The cluster has refused its process. A real one ends then, so the replicas stop.
+    pub refused: bool,
     /// The process, while it runs.
     pub node: Option<Node>,
     /// Its replica of each group. After a crash only the store counts.
@@ -134,6 +141,8 @@ impl Machine {
         Self {
             config,
             starts: Incarnation(0),
+            disk: 0,
+            refused: false,
             node: None,
             replicas,
             rate,
@@ -152,31 +161,54 @@ impl Machine {
 
     /// Starts a process from the stores. `blank` has the first state of each group.
     pub fn start(&mut self, time: Time, blank: &[Observed; 2], seed: u64) {
-        let (id, now) = (self.config.id, self.now(time));
-        self.starts.0 += 1;
-        self.node = Some(Node::start(self.config.clone(), self.starts, now.mono));
-        let voters = [&self.config.cluster_voters, &self.config.data_voters];
-        for (salt, ((replica, voters), blank)) in (0..).zip(self.replicas.iter_mut().zip(voters).zip(blank)) {
-            if voters.contains(&id) {
-                let formatted = || Store::formatted(salt + 1, id, Membership::of(voters.clone()));
-                let mut store = replica.as_ref().map_or_else(formatted, |old| old.image().clone());
-                store.incarnation = self.starts;
-                *replica =
-                    Some(Box::new(Executor::recover(&settings(voters), id, store, blank.clone(), seed ^ salt, now)));
+        (self.starts.0, self.refused) = (self.starts.0 + 1, false);
+        self.node = Some(Node::start(self.config.clone(), self.starts, self.now(time).mono).on_disk(self.disk));
+        for group in [Group::Cluster, Group::Data] {
+            if self.first_voters(group).contains(&self.config.id) || !self.lacks(group) {
+                self.start_replica(time, group, blank, seed);
             }
+        }
+    }
+
+    /// Whether it runs without a replica of this group. Such a node gets one with the group's first message.
+    pub fn lacks(&self, group: Group) -> bool {
+        self.node.is_some() && self.replicas[group as usize].is_none()
+    }
+
+    pub fn start_replica(&mut self, time: Time, group: Group, blank: &[Observed; 2], seed: u64) {
+        let (id, voters, salt) = (self.config.id, self.first_voters(group), group as u64);
+        let formatted = || Store::formatted(salt + 1, id, Membership::of(voters.to_vec()));
+        let mut store = self.replicas[group as usize].as_ref().map_or_else(formatted, |old| old.image().clone());
+        store.incarnation = self.starts;
+        let blank = blank[group as usize].clone();
+        let replica = Executor::recover(&settings(voters), id, store, blank, seed ^ salt, self.now(time));
+        self.replicas[group as usize] = Some(Box::new(replica));
+    }
+
+    /// Ends its process, and formats a new disk.
+    pub fn lose_disk(&mut self) {
+        (self.node, self.replicas, self.starts) = (None, [None, None], Incarnation(0));
+        (self.disk, self.gone) = (self.disk + 1, true);
+    }
+
+    fn first_voters(&self, group: Group) -> &[NodeId] {
+        match group {
+            Group::Cluster => &self.config.cluster_voters,
+            Group::Data => &self.config.data_voters,
         }
     }
 
     /// The true time of its next deadline.
     pub fn deadline(&self) -> Option<Time> {
-        let raft = self.replicas.iter().flatten().filter_map(|replica| replica.next_deadline());
+        let raft =
+            self.replicas.iter().flatten().filter(|_| !self.refused).filter_map(|replica| replica.next_deadline());
         let earliest = raft.fold(self.node.as_ref()?.next_tick(), Mono::min);
         Some(Time((earliest.0 * 1_000_000).div_ceil(self.rate)))
     }
 
     /// The term in which it leads a group.
     pub fn leads(&self, group: Group) -> Option<Term> {
-        let raft = self.replicas[group as usize].as_ref().filter(|_| self.node.is_some())?.protocol();
+        let raft = self.replicas[group as usize].as_ref().filter(|_| self.node.is_some() && !self.refused)?.protocol();
         (raft.role() == Role::Leader).then(|| raft.current_term())
     }
 
@@ -194,7 +226,19 @@ impl Machine {
         if let Some(node) = self.node.as_mut().filter(|node| node.next_tick() <= now.mono) {
             node.tick(now.mono, &mut out.effects);
             self.lead(now, out);
+            self.align(now, out);
         }
+    }
+
+    fn align(&mut self, now: Now, out: &mut Outbox) {
+        for group in [Group::Cluster, Group::Data] {
+            let (Some(node), false) = (&mut self.node, self.refused) else { return };
+            let raft = self.replicas[group as usize].as_ref().map(|replica| replica.protocol());
+            if let Some(change) = raft.and_then(|raft| node.align(now.mono, group as u8, raft, &mut out.effects)) {
+                self.step(now, group, Input::Reconfigure(change.into()), out);
+            }
+        }
+        out.announcement = self.node.as_mut().and_then(|node| node.announcement(now.mono));
     }
 
     pub fn on_packet(&mut self, time: Time, from: NodeId, packet: Packet, out: &mut Outbox) {
@@ -203,13 +247,18 @@ impl Machine {
         match packet {
             Packet::Node(message) | Packet::Told(_, message) => node.receive(now.mono, from, message, &mut out.effects),
             Packet::Ask(ask) => self.step(now, ask.group, ask.input(from), out),
-            Packet::Raft(group, message) => self.step(now, group, Input::Receive { from, message }, out),
+            Packet::Raft(group, message) => {
+                let replica = self.replicas[group as usize].as_ref();
+                if node.is_accepted() || replica.is_some_and(|it| counts_before_up(it.protocol(), &message)) {
+                    self.step(now, group, Input::Receive { from, message }, out);
+                }
+            }
             Packet::Reply(..) => {}
         }
     }
 
     fn step(&mut self, now: Now, group: Group, input: Input<RaftMessage>, out: &mut Outbox) {
-        let Some(replica) = &mut self.replicas[group as usize] else { return };
+        let (Some(replica), false) = (&mut self.replicas[group as usize], self.refused) else { return };
         let committed = replica.protocol().commit_index();
         let stepped = replica.step(now, input, |output| match output {
             Output::Send(to, message) => out.packets.push((to, Packet::Raft(group, message))),
@@ -221,6 +270,9 @@ impl Machine {
         });
         if let Err(broken) = stepped {
             out.broken = Some((Invariant::RaftRuns, broken.to_string()));
+        }
+        if self.disk > 0 && replica.protocol().current_term() > Term(0) {
+            out.broken = Some((Invariant::LostDisk, format!("{} has a term in the {group:?} group", self.config.id)));
         }
         if group == Group::Cluster && replica.protocol().commit_index() > committed {
             self.lead(now, out);

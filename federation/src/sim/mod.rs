@@ -21,6 +21,7 @@ pub mod script;
 mod tell;
 #[cfg(test)]
 mod tests;
+mod voters;
 mod world;
 
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub use script::Script;
 pub use tell::Line;
 
 use crate::agent::{Change, Fault, Runtime, State};
-use crate::cluster::{Choice, Chore, Decision, Role};
+use crate::cluster::{Choice, Chore, Decision, Refusal, Role, Vote};
 use crate::join::Departure;
 use crate::node::Event;
 use crate::rules::Rules;
@@ -165,6 +166,12 @@ counters! {
     expired,
     /// Moves that the scheduler began by choice.
     moves_by_choice,
+    /// Nodes that got a vote in all groups.
+    votes_gained,
+    /// Nodes that lost their vote in all groups.
+    votes_lost,
+    /// Nodes that were refused, because they had lost their disk.
+    disks_refused,
     /// Global agents that a region began to run.
     adoptions,
 }
@@ -173,6 +180,7 @@ impl Coverage {
     fn count(&mut self, line: &Line) {
         let counter = match line {
             Line::Node(_, Event::Fenced(..)) => &mut self.fenced,
+            Line::Node(_, Event::Refused(Refusal::OtherDisk(_))) => &mut self.disks_refused,
             Line::Did(_) | Line::Node(..) | Line::Refused(_) => return,
             Line::Decided(decision) => match decision {
                 Decision::Joined(_) => &mut self.joins,
@@ -192,7 +200,10 @@ impl Coverage {
                 Decision::Resigned(_) => &mut self.resigned,
                 Decision::Adopted(..) => &mut self.adoptions,
                 Decision::Rebalanced(..) => &mut self.moves_by_choice,
+                Decision::Vote(_, Vote::Held) => &mut self.votes_gained,
+                Decision::Vote(_, Vote::Lost) => &mut self.votes_lost,
                 Decision::Up(..)
+                | Decision::Vote(_, Vote::Gaining | Vote::Losing)
                 | Decision::Placed { .. }
                 | Decision::Reported(..)
                 | Decision::Ended(_)

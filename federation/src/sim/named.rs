@@ -7,6 +7,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::check::{Invariant, PROGRAM};
 use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
+use super::voters;
 use crate::cluster::{Mode, Spec};
 use crate::data::MAX_SESSIONS;
 use crate::node::Step;
@@ -21,8 +22,17 @@ const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
-pub const EXAMPLES: [&str; 8] =
-    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns", "split-region"];
+pub const EXAMPLES: [&str; 9] = [
+    "host-lost",
+    "zone-lost",
+    "live-move",
+    "target-lost",
+    "node-leaves",
+    "agent-ends",
+    "host-returns",
+    "voter-replaced",
+    "split-region",
+];
 
 /// The example of this name, or the witness of the rule of this name.
 #[must_use]
@@ -41,6 +51,7 @@ pub fn script(name: &str) -> Option<Script> {
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
         "host-returns" => host_returns(),
+        "voter-replaced" => voters::voter_replaced(),
         "split-region" => three_regions([disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)))]),
         _ => witness(name.parse().ok()?).0,
     })
@@ -130,6 +141,10 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
             (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
         }
+        Rule::KeepMajority => (voters::demotion_beside_a_dead_voter(), Invariant::Progress),
+        Rule::ReadVotersFirst => (voters::restarts_after_a_promotion(), Invariant::Voters),
+        Rule::AnnounceVoters => (voters::all_voters_replaced(), Invariant::Progress),
+        Rule::SameDisk | Rule::EmptyStoreWaits => (voters::disk_lost(), Invariant::LostDisk),
         Rule::RegionLease => {
             let split = disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)));
             (three_regions([split]), Invariant::OneReader)
@@ -251,11 +266,11 @@ pub(crate) fn agent(number: u32) -> Spec {
     }
 }
 
-fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+pub(super) fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script { steps: steps.into_iter().collect(), ..calm() }
 }
 
-fn millis(count: u64) -> Span {
+pub(super) fn millis(count: u64) -> Span {
     Span::from_millis(count)
 }
 
@@ -263,7 +278,7 @@ fn time(ms: u64) -> Time {
     Time(0) + millis(ms)
 }
 
-fn at(ms: u64, action: Action) -> (When, Action) {
+pub(super) fn at(ms: u64, action: Action) -> (When, Action) {
     (When::At(time(ms)), action)
 }
 
@@ -271,11 +286,11 @@ fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
     at(ms, Action::Pause { node, lasts: millis(lasts_ms), timers_first: false })
 }
 
-fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
+pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
     Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
 }
 
-fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
+pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
     at(ms, Action::Disturb(fault))
 }
 

@@ -202,4 +202,10 @@ pub enum Action {
     Upgrade(NodeId),
     /// All wall clocks advance by this much. It stands for a long calm time.
     Skip(Span),
+    /// The operator gives a node a vote.
+    Promote(NodeId),
+    /// The operator takes a node's vote.
+    Demote(NodeId),
+    /// A node that has been up loses its disk, and starts again with a newly formatted one.
+    LoseDisk(NodeId),
 }

@@ -5,7 +5,7 @@ use core::fmt::{self, Display, Formatter};
 use quorumscope_core::types::{NodeId, Span};
 
 use super::script::{Action, Disturbance, FOREVER, Nodes, Traffic};
-use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Mode, Refusal, Role};
+use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Mode, Refusal, Role, Vote};
 use crate::detector::{Cause, Verdict};
 use crate::join::Departure;
 use crate::node::{Event, Step};
@@ -67,6 +67,9 @@ impl Display for Action {
             Self::Join { stolen: true } => f.write_str("a new node asks to join, with a token whose secret it lacks"),
             Self::End(agent) => write!(f, "the operator ends {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
+            Self::Promote(node) => write!(f, "the operator promotes {node}"),
+            Self::Demote(node) => write!(f, "the operator demotes {node}"),
+            Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
             Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }
@@ -158,6 +161,10 @@ impl Display for Decision {
             Self::Done(chore) => write!(f, "the data group knows that {chore}"),
             Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
             Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
+            Self::Vote(node, Vote::Gaining) => write!(f, "{node} is getting a vote"),
+            Self::Vote(node, Vote::Held) => write!(f, "{node} votes in all groups"),
+            Self::Vote(node, Vote::Losing) => write!(f, "{node} is losing its vote"),
+            Self::Vote(node, Vote::Lost) => write!(f, "{node} votes in no group"),
             Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
             Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
             Self::Adopted(agent, epoch) => write!(f, "the region runs {agent}, in the global {epoch}"),

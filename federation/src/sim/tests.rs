@@ -61,6 +61,7 @@ fn the_time_line_of_each_example_says_why_the_agent_went_where() {
         "n4 has left",
         "the data group knows that a1 has ended",
         "a1 moves by choice: another node scores 1000 more",
+        "n2 has left",
         "g1 goes to n2 in epoch 2",
     ];
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {

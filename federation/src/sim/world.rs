@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
@@ -243,12 +243,18 @@ impl World {
         self.at(arrival, Due::Packet(from, to, packet));
     }
 
-    fn start(&mut self, node: NodeId) {
-        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+    /// The scheduler that a node's program knows, and the first state of its replicas.
+    fn program(&self, node: NodeId) -> (Version, [Observed; 2]) {
+        let mut blank = self.blank.clone();
         let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
         if let [Observed::Cluster(group, _), _] = &mut blank {
             group.program = program;
         }
+        (program, blank)
+    }
+
+    fn start(&mut self, node: NodeId) {
+        let (now, seed, (program, blank)) = (self.now, self.rng.bits(), self.program(node));
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
         (machine.paused, machine.wake) = ((now, false), Some(now));
@@ -261,6 +267,12 @@ impl World {
     /// Passes a packet or, without one, a wake-up to a node.
     fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
         let now = self.now;
+        if let Some((_, Packet::Raft(group, _))) = input
+            && self.machine(id).is_some_and(|machine| machine.lacks(group))
+        {
+            let (seed, (_, blank)) = (self.rng.bits(), self.program(id));
+            self.machine(id).into_iter().for_each(|machine| machine.start_replica(now, group, &blank, seed));
+        }
         let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
         let Some(machine) = running else { return };
         let (awake, timers_first) = machine.paused;
@@ -294,6 +306,10 @@ impl World {
         let decisions = core::mem::take(&mut self.observer.borrow_mut().decisions);
         decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
         outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
+        if let Some(message) = outbox.announcement.take() {
+            let others = (1..=self.machines.len() as u32).map(NodeId).filter(|other| *other != id);
+            others.for_each(|other| self.send(id, other, Packet::Node(message.clone())));
+        }
         for effect in outbox.effects.drain(..) {
             if let Effect::Reply(client, number, reply) = &effect {
                 self.observer.borrow_mut().checker.replied((id, life), (*client, *number), reply);
@@ -326,6 +342,9 @@ impl World {
             Effect::Note(event) => {
                 if let Event::Began(_, step) = event {
                     self.trigger(step);
+                }
+                if let (Event::Refused(_), Some(machine)) = (&event, self.machine(id)) {
+                    machine.refused = true;
                 }
                 self.note(Line::Node(id, event));
             }
@@ -361,7 +380,11 @@ impl World {
     pub fn is_excused(&self) -> bool {
         let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
         let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
-        let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        let voters = &self.observer.borrow().checker.cluster.voters;
+        let whole = match voters.index {
+            LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
+            _ => has_majority(&voters.counted()),
+        };
         self.endless && !(whole && self.cuts.is_empty())
     }
 
@@ -387,6 +410,9 @@ impl World {
         {
             return Some(format!("the move of {id} does not end"));
         }
+        if cluster.voters.are_changing() {
+            return Some("the change of the voters does not end".into());
+        }
         if let Some(chore) = cluster.chores.first() {
             return Some(format!("the data group does not learn that {chore}"));
         }
@@ -406,7 +432,9 @@ fn traffic(packet: &Packet) -> Traffic {
         Packet::Ask(ask) if ask.group == Group::Data => Traffic::Data,
         Packet::Told(Group::Data, _) => Traffic::Data,
         Packet::Ask(ask) if !ask.read => Traffic::Commands,
-        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint) => Traffic::Views,
+        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint | Message::Voters(_)) => {
+            Traffic::Views
+        }
         Packet::Node(
             Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
         )
