@@ -5,6 +5,7 @@
 
 mod check;
 mod read;
+mod regions;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -23,6 +24,7 @@ use crate::secret::SecretKey;
 use crate::token::{self, Operation};
 pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, shards_fit};
 use read::Source;
+pub use regions::Regions;
 pub(crate) use values::url as base_url;
 pub use values::{parse_duration, split_address};
 
@@ -78,9 +80,15 @@ pub struct Cluster {
     pub agents: Option<Capacity>,
     /// The number of Raft groups among which the keys are divided, if the cluster is sharded.
     pub shards: Option<u16>,
+    /// The regions of a federation that has some.
+    #[serde(default)]
+    pub regions: Regions,
     /// The nodes that this node dials, and the node itself.
     #[serde(rename = "member")]
     pub members: Vec<Member>,
+    /// With regions, [`NodeConfig::load`] moves the members here that are not of this node's own federation.
+    #[serde(skip)]
+    pub others: Vec<Member>,
 }
 
 /// `[cluster.agents]`.
@@ -303,6 +311,7 @@ impl NodeConfig {
         config.secret =
             SecretKey::read(&config.node.key_file).map_err(|error| source.at("node.key_file", error.to_string()))?;
         check::all(&config).map_err(|(key, problem)| source.at(&key, problem))?;
+        config.cluster = config.cluster.seen_by(config.node.id);
         Ok(config)
     }
 

@@ -9,6 +9,7 @@ mod files;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,7 +19,7 @@ use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::{
-    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Role, split_address,
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, split_address,
 };
 use crate::entropy::NoEntropy;
 pub use crate::secret::{KeyFileError, SecretKey, verify};
@@ -35,7 +36,7 @@ const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// The cluster that [`generate`] describes.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The number of voters. They get the first ids.
+    /// The number of voters, in each region if there are regions. They get the first ids after the gateways.
     pub nodes: u16,
     /// The number of observers, in addition to the voters.
     pub observers: u16,
@@ -45,9 +46,9 @@ pub struct Plan {
     pub protocol: ProtocolKind,
     /// Node K serves REST on `port + K` and peers on `port + 100 + K`.
     pub port: u16,
-    /// One host for all nodes, or one for each.
+    /// One host for all nodes, one for each region, or one for each node.
     pub hosts: Vec<String>,
-    /// The emulated one-way delay between zones.
+    /// The emulated one-way delay between regions, or else between zones.
     pub latency: Option<Duration>,
     /// The [name](crate::backup::name) of the backup from which the cluster begins.
     pub backup: Option<String>,
@@ -55,6 +56,8 @@ pub struct Plan {
     pub agents: Option<Capacity>,
     /// The number of groups for sharded keys, if the cluster is sharded.
     pub shards: Option<u16>,
+    /// The regions of a federation that has some.
+    pub regions: Regions,
 }
 
 /// Why keys cannot be made or read.
@@ -109,21 +112,32 @@ impl Default for Plan {
             backup: None,
             agents: None,
             shards: None,
+            regions: Regions::default(),
         }
     }
 }
 
 impl Plan {
+    /// The zone and the role of each node, in the order of their ids. A gateway's zone is its region.
+    fn places(&self) -> Vec<(Option<String>, Role)> {
+        let (regions, mut zones) = (&self.regions.0, self.zones.iter().cycle());
+        let roles = std::iter::repeat_n(Role::Voter, self.nodes.into());
+        let roles = roles.chain(std::iter::repeat_n(Role::Observer, self.observers.into()));
+        let nodes = roles.flat_map(|role| vec![(zones.next().cloned(), role); regions.len().max(1)]);
+        regions.iter().map(|region| (Some(region.clone()), Role::Voter)).chain(nodes).collect()
+    }
+
     fn check(&self) -> Result<(), KeysError> {
         let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
         crate::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
-        let total = usize::from(self.nodes) + usize::from(self.observers);
+        self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
+        let (total, regions) = (self.places().len(), self.regions.0.len());
         let name = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let problem = if self.nodes == 0 || total >= usize::from(PEER_PORT_OFFSET) {
             "a cluster has at least 1 voter and at most 99 nodes; change --nodes or --observers".into()
-        } else if self.hosts.len() != 1 && self.hosts.len() != total {
+        } else if ![1, regions.max(1), total].contains(&self.hosts.len()) {
             format!("{} hosts do not fit {total} nodes; name one host for all, or one for each", self.hosts.len())
         } else if !self.zones.iter().all(name) {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
@@ -131,7 +145,7 @@ impl Plan {
             "only a raft or paxos cluster begins from a backup; change --protocol".into()
         } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
             "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
-        } else if self.latency.is_some() && self.zones.len() < 2 {
+        } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
             "the latency is too long; write at most 1s".into()
@@ -158,15 +172,16 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
         backup: plan.backup.clone(),
         agents: plan.agents,
         shards: plan.shards,
+        regions: plan.regions.clone(),
         members: Vec::new(),
+        others: Vec::new(),
     };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
-    let (mut keys, mut zones) = (Vec::new(), plan.zones.iter().cycle());
-    for (number, host) in (1..=plan.nodes + plan.observers).zip(plan.hosts.iter().cycle()) {
+    let mut keys = Vec::new();
+    for ((number, (zone, role)), host) in (1..).zip(plan.places()).zip(plan.hosts.iter().cycle()) {
         let key = SecretKey::generate()?;
-        let role = if number <= plan.nodes { Role::Voter } else { Role::Observer };
-        let member = member(NodeId(number.into()), host, plan.port, tls, key.public())?;
-        cluster.members.push(Member { zone: zones.next().cloned(), role, ..member });
+        let member = member(NodeId(number), host, plan.port, tls, key.public())?;
+        cluster.members.push(Member { zone, role, ..member });
         keys.push(key);
     }
 
@@ -179,7 +194,9 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     files.public(dir.join("ca.crt"), ca.clone());
     files.key(dir.join("token.key"), &token_key);
     files.secret(dir.join("admin.token"), admin + "\n");
-    files.public(dir.join("client.toml"), files::client(&cluster));
+    let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));
+    let clients: BTreeMap<_, _> = firsts.map(|first| (client_file(dir, &plan.regions, first.id), first.id)).collect();
+    clients.into_iter().for_each(|(path, node)| files.public(path, files::client(&cluster.seen_by(node))));
     let shared = Shared { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
     let folders = cluster.members.iter().zip(&keys).map(|(member, key)| shared.folder(member, key, &mut files));
     let paths = folders.collect::<Result<_, _>>()?;
@@ -191,11 +208,11 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 /// Writes the folder of one more node, with the next id and the role `joining`, and returns its `node.toml`.
 ///
 /// The host may be left out if all members share one. The files of other nodes stay as they are; `client.toml` gets
-/// the new endpoint.
+/// the new endpoint. A federation with regions needs `region`, and the node gets the next id of that region.
 ///
 /// # Errors
-/// `dir` is not from [`generate`], the host is wrong, or a file cannot be written.
-pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf, KeysError> {
+/// `dir` is not from [`generate`], the host or the region is wrong, or a file cannot be written.
+pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
     if cluster.shards.is_some() {
@@ -209,6 +226,11 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf
     });
     let unusable = || KeysError::Input(format!("{} was edited and gives no base port; restore it", record.display()));
     let (id, last_host, base, tls) = next.ok_or_else(unusable)?;
+    let mut ids = (id.0..).map(NodeId).take(cluster.regions.0.len().max(1));
+    let id = ids.find(|id| cluster.regions.name_of(*id) == region).ok_or_else(|| match &cluster.regions.0[..] {
+        [] => KeysError::Input("this cluster has no regions; leave out --region".into()),
+        names => KeysError::Input(format!("name the node's region with --region: one of {}", names.join(", "))),
+    })?;
     let shares = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
     if host.is_none() && !cluster.members.iter().all(shares) {
         return Err(KeysError::Input("the members have different hosts; name the new one with --host".into()));
@@ -228,11 +250,18 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>) -> Result<PathBuf
     files.create()?;
     files::replace(&record, &files::cluster(&cluster))?;
     // The operator may have edited or removed this file, so only its list changes.
-    let client = dir.join("client.toml");
+    let client = client_file(dir, &cluster.regions, id);
     if let Ok(text) = std::fs::read_to_string(&client) {
         files::replace(&client, &text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1))?;
     }
     Ok(path)
+}
+
+/// The file in `dir` for clients of this node's federation: `client.toml`, or `client-REGION.toml` for a region.
+#[must_use]
+pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
+    let region = regions.name_of(node).filter(|_| !regions.is_gateway(node));
+    dir.join(region.map_or("client.toml".into(), |region| format!("client-{region}.toml")))
 }
 
 /// Issues a token with the token key in `dir`. No prefixes means all keys.

@@ -32,6 +32,8 @@ pub struct Plan {
     pub nodes: u16,
     /// Makes it a federation, with these further options of `keys generate`.
     pub federation: Option<String>,
+    /// Gives a federation these regions, each with a gateway and `nodes` voters.
+    pub regions: &'static [&'static str],
     /// Makes it a sharded cluster with this many groups.
     pub shards: Option<u16>,
     /// Configuration overrides, without the prefix `QUORUMSCOPE_`. A node reads them when it starts.
@@ -49,6 +51,7 @@ impl Plan {
             protocol: protocol.into(),
             nodes,
             federation: None,
+            regions: &[],
             shards: None,
             overrides,
         }
@@ -83,6 +86,7 @@ impl Cluster {
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
+        command.extend(cluster.plan.regions.iter().map(|region| format!(" --regions {region}")));
         command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
         if let Some(backup) = backup {
             std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
@@ -110,9 +114,10 @@ impl Cluster {
         cluster
     }
 
-    /// The first voters.
+    /// The first voters, with the gateways.
     pub fn nodes(&self) -> Vec<u16> {
-        (1..=self.plan.nodes).collect()
+        let regions = self.plan.regions.len() as u16;
+        (1..=regions + regions.max(1) * self.plan.nodes).collect()
     }
 
     /// The first voters without `node`.

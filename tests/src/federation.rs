@@ -17,6 +17,24 @@ pub fn plan(binary: &Path, nodes: u16, options: &str) -> Plan {
     Plan { nodes, federation: Some(format!("--zones a,b,c {options}")), ..Plan::new(binary, "raft") }
 }
 
+/// The regions of [`regions`]. Their gateways are n1, n2 and n3.
+pub const REGIONS: [&str; 3] = ["eu", "us", "ap"];
+
+/// Three regions, each with a gateway and one voter.
+pub fn regions(binary: &Path, options: &str) -> Plan {
+    Plan { regions: &REGIONS, ..plan(binary, 1, options) }
+}
+
+/// The gateway and the running nodes of a region.
+pub fn processes(cluster: &Cluster, region: &str) -> Vec<u16> {
+    cluster.awake().into_iter().filter(|node| region_of(*node) == region).collect()
+}
+
+/// The nodes take the regions in turn.
+pub fn region_of(node: u16) -> &'static str {
+    REGIONS[usize::from(node - 1) % REGIONS.len()]
+}
+
 /// Sends a request until a node takes it, and returns the answer. It must succeed.
 #[track_caller]
 pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
@@ -49,8 +67,14 @@ pub struct Caller {
 impl Caller {
     /// A client that begins at the voter `first`, counted from 0 and modulo their number.
     pub fn new(cluster: &Cluster, agent: &str, session: &str, first: usize) -> Self {
-        let mut connections: Vec<_> = cluster.nodes().into_iter().map(|node| cluster.connect(node, ATTEMPT)).collect();
-        connections.rotate_left(first % usize::from(cluster.plan.nodes));
+        let mut nodes = cluster.nodes();
+        nodes.rotate_left(first % usize::from(cluster.plan.nodes));
+        Self::through(cluster, &nodes, agent, session)
+    }
+
+    /// A client that knows only these nodes.
+    pub fn through(cluster: &Cluster, nodes: &[u16], agent: &str, session: &str) -> Self {
+        let connections = nodes.iter().map(|node| cluster.connect(*node, ATTEMPT)).collect();
         Self {
             request: format!("POST /federation/agents/{agent}/call"),
             session: session.into(),

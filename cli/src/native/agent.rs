@@ -12,6 +12,7 @@ use hyper::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
+use quorumscope_federation::types::Epoch;
 use quorumscope_node::api::client::Client;
 use serde_json::{Value, json};
 
@@ -29,6 +30,7 @@ const EXAMPLES: &str = "Examples:
   quorumscope agent run counter.wasm --replicas 3
   quorumscope agent call counter --number 1
   quorumscope agent migrate counter --to n2
+  quorumscope agent run counter --global
 
 Exit codes: 0 done, 1 the move was aborted, 2 refused, 3 the cluster is unavailable.";
 
@@ -53,14 +55,17 @@ enum Command {
         /// Print JSON
         #[arg(long)]
         json: bool,
+        /// List the global agents of a federation with regions
+        #[arg(long)]
+        global: bool,
     },
     /// Move an agent, and wait until the move has ended
     Migrate {
         /// The agent's name or id
         agent: String,
-        /// The target [default: the scheduler's choice]
-        #[arg(long, value_name = "NODE")]
-        to: Option<NodeId>,
+        /// The target: a node, or a region for a global agent [default: the scheduler's choice]
+        #[arg(long, value_name = "PLACE")]
+        to: Option<String>,
         /// Stop the agent before its state is copied
         #[arg(long)]
         stop_start: bool,
@@ -96,7 +101,10 @@ struct Run {
     /// Mebibytes that each copy reserves [default: 16]
     #[arg(long)]
     memory_mib: Option<u32>,
-    /// The zone that it prefers
+    /// Let it survive its region, in a federation with regions
+    #[arg(long)]
+    global: bool,
+    /// The zone that it prefers, or the region with --global
     #[arg(long)]
     zone: Option<String>,
     /// A node that has its input data; may be repeated
@@ -131,11 +139,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         let output = match &arguments.command {
             Command::Run(run) => start(&mut client, run).await?,
             Command::Call(asked) => call(&mut client, asked).await?,
-            Command::List { json } => {
-                let list = client.request(Method::GET, "/federation/agents", "").await?;
+            Command::List { json, global } => {
+                let list = client.request(Method::GET, &on_level("/federation/agents", *global), "").await?;
                 if *json { format!("{list}\n") } else { rows(&list) }
             }
-            Command::Migrate { agent, to, stop_start } => return migrate(&mut client, agent, *to, *stop_start).await,
+            Command::Migrate { agent, to, stop_start } => {
+                return migrate(&mut client, agent, to.as_deref(), *stop_start).await;
+            }
             Command::Why { agent } => why(&client.request(Method::GET, &path(agent, "/why"), "").await?),
             Command::Stop { agent } => {
                 format!("{} has ended\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
@@ -149,6 +159,11 @@ fn path(agent: &str, action: &str) -> String {
     format!("/federation/agents/{}{action}", utf8_percent_encode(agent, ESCAPED))
 }
 
+/// A region's node redirects a request with this parameter to a gateway.
+fn on_level(path: &str, global: bool) -> String {
+    format!("{path}{}", if global { "?global=true" } else { "" })
+}
+
 async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
     let (file, mut program) = (Path::new(&run.program), run.program.clone());
     if run.program.contains(['.', '/']) {
@@ -157,7 +172,8 @@ async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
         if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
             return Err(Failure::input(format!("{} is longer than 4 MiB: make it smaller", file.display())));
         }
-        program = text(&client.request(Method::POST, "/federation/programs", bytes).await?["program"]);
+        program =
+            text(&client.request(Method::POST, &on_level("/federation/programs", run.global), bytes).await?["program"]);
     }
     let spawn = json!({
         "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
@@ -170,7 +186,7 @@ async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
         "data": run.data.iter().map(NodeId::to_string).collect::<Vec<_>>(),
         "beside": run.beside,
     });
-    Ok(rows(&client.request(Method::POST, "/federation/agents", spawn.to_string()).await?))
+    Ok(rows(&client.request(Method::POST, &on_level("/federation/agents", run.global), spawn.to_string()).await?))
 }
 
 async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
@@ -185,8 +201,8 @@ async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
     Ok(format!("{}\n", shown.filter(|_| !call.json).map_or_else(|| answer.to_string(), text)))
 }
 
-async fn migrate(client: &mut Client, agent: &str, to: Option<NodeId>, stop_start: bool) -> Result<ExitCode, Failure> {
-    let asked = json!({ "to": to.map(|to| to.to_string()), "stop_start": stop_start });
+async fn migrate(client: &mut Client, agent: &str, to: Option<&str>, stop_start: bool) -> Result<ExitCode, Failure> {
+    let asked = json!({ "to": to, "stop_start": stop_start });
     let begun = client.post(&path(agent, "/migrate"), &asked).await?;
     let mut now = begun.clone();
     while now["state"] == "moving" && now["epoch"] == begun["epoch"] {
@@ -205,6 +221,10 @@ async fn migrate(client: &mut Client, agent: &str, to: Option<NodeId>, stop_star
 fn rows(list: &Value) -> String {
     let row = |agent: &Value| {
         let mut cells = ["id", "name", "program", "state", "epoch", "host", "standbys"].map(|key| text(&agent[key]));
+        // Only the global level knows the name of a global agent.
+        cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
+        cells[4] =
+            agent["epoch"].as_u64().map(|epoch| Epoch(epoch).to_string().replace("epoch ", "")).unwrap_or_default();
         // Twelve digits tell digests apart.
         cells[2] = cells[2].chars().take(12).collect();
         cells

@@ -37,7 +37,8 @@ const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
   quorumscope cluster --dir seven --nodes 5 --observers 2
   quorumscope cluster --dir sharded --shards 16
-  quorumscope cluster --dir agents --federation --nodes 5 --zones a,b,c --latency 5ms";
+  quorumscope cluster --dir agents --federation --nodes 5 --zones a,b,c --latency 5ms
+  quorumscope cluster --dir world --federation --regions eu,us,ap --latency 20ms";
 
 /// Run a cluster of node processes on this machine, until Ctrl-C
 #[derive(Debug, clap::Args)]
@@ -130,12 +131,23 @@ impl Processes {
         for Process { config, log, child } in &self.0 {
             let Some(member) = config.cluster.member(config.node.id) else { continue };
             let zone = member.zone.as_ref().map(|zone| format!("  zone {zone}")).unwrap_or_default();
-            let (role, pid) = (member.role.name(), child.id());
-            say(&format!("{}  {}  {role:8}{zone}  pid {pid}  log {}", member.id, member.api, log.display()));
+            let regions = &config.cluster.regions;
+            let region = regions.name_of(member.id).map(|region| format!("  region {region}")).unwrap_or_default();
+            let (role, zone) =
+                if regions.is_gateway(member.id) { ("gateway", "") } else { (member.role.name(), &*zone) };
+            let (node, api, pid) = (member.id, &member.api, child.id());
+            say(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
+        }
+        let regions = self.0.first().map(|process| process.config.cluster.regions.clone()).unwrap_or_default();
+        for region in &regions.0 {
+            let own = self.0.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
+            let pids: String = own.map(|process| format!(" {}", process.child.id())).collect();
+            say(&format!("To fail the region {region}: kill -9{pids}"));
         }
         let client = dir.join("client.toml");
         let client = client.display();
         let [first, second] = match self.0.iter().any(|process| process.config.cluster.agents.is_some()) {
+            true if !regions.0.is_empty() => ["agent run counter --global", "federation status"],
             true => ["agent run counter --replicas 3", "federation status"],
             false if self.0.iter().any(|it| it.config.cluster.shards.is_some()) => ["kv set x 1", "shards show"],
             false => ["kv set x 1", "admin status"],

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorumscope_node::backup;
-use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, parse_duration};
+use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
 
@@ -31,7 +31,7 @@ enum Command {
         /// The DNS name or IP address of all nodes
         #[arg(long, default_value = "127.0.0.1")]
         host: String,
-        /// One host for each node, separated by commas
+        /// One host for each node or each region, separated by commas
         #[arg(long, value_delimiter = ',', conflicts_with = "host")]
         hosts: Vec<String>,
     },
@@ -46,6 +46,9 @@ enum Command {
         /// The node's zone
         #[arg(long)]
         zone: Option<String>,
+        /// The node's region, in a federation with regions
+        #[arg(long)]
+        region: Option<String>,
     },
     /// Print a token for the REST API
     Token {
@@ -79,7 +82,7 @@ pub struct Shape {
     /// Zones, separated by commas; the nodes take them in turn
     #[arg(long, value_delimiter = ',')]
     zones: Vec<String>,
-    /// An emulated one-way delay between zones, such as 40ms
+    /// An emulated one-way delay between zones or regions, such as 40ms
     #[arg(long, value_parser = parse_duration)]
     latency: Option<Duration>,
     /// raft, paxos, pbft, hotstuff or hybrid
@@ -97,6 +100,9 @@ pub struct Shape {
     /// Run agents in place of a key-value store
     #[arg(long)]
     federation: bool,
+    /// With --federation: 3 to 9 regions, separated by commas. Each gets a gateway, --nodes voters and --observers
+    #[arg(long, value_delimiter = ',', requires = "federation")]
+    regions: Vec<String>,
     /// With --federation: thousandths of a core that each node offers to agents
     #[arg(long, default_value_t = 4_000, requires = "federation")]
     cpu_milli: u32,
@@ -127,6 +133,7 @@ impl Shape {
             backup,
             agents,
             shards: self.shards,
+            regions: Regions(self.regions.clone()),
             ..Plan::default()
         })
     }
@@ -145,9 +152,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 dir.display()
             )
         }
-        Command::Add { dir, host, zone } => {
-            let file = keys::add(dir, host.as_deref(), zone.as_deref()).map_err(failure)?;
-            next_steps(&file, &dir.join("client.toml"))
+        Command::Add { dir, host, zone, region } => {
+            let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
+            let client = NodeConfig::load(&file).map(|it| keys::client_file(dir, &it.cluster.regions, it.node.id));
+            next_steps(&file, &client.unwrap_or_else(|_| dir.join("client.toml")))
         }
         Command::Token { dir, subject, allow, prefix, expires } => {
             keys::token(dir, subject, allow, prefix, *expires).map_err(failure)? + "\n"

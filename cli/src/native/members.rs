@@ -90,7 +90,17 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     let output = match command {
         Command::Status { json, target } => {
             let answer = ask(target, Method::GET, "/federation/status", String::new())?;
-            if *json { answer.to_string() } else { status(&answer) }
+            match answer["region"].as_str().filter(|_| !is_global(&answer)) {
+                _ if *json => answer.to_string(),
+                None => status(&answer),
+                Some(region) if answer["gateway"].is_null() => {
+                    format!("region {region}\n{}\n\nNo gateway answers.", status(&answer))
+                }
+                Some(region) => {
+                    report::print(&format!("region {region}\n{}\n\n", status(&answer)))?;
+                    status(&ask(target, Method::GET, "/federation/status?global=true", String::new())?)
+                }
+            }
         }
         Command::Invite { expires, no_host, target } => {
             let asked = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
@@ -142,6 +152,11 @@ fn invitation(file: &Path) -> Result<Invitation, Failure> {
     text.parse().map_err(|error| Failure::input(format!("{}: {error}", file.display())))
 }
 
+/// Whether a gateway has given this status.
+fn is_global(status: &Value) -> bool {
+    status["gateway"] == status["node"]
+}
+
 fn status(status: &Value) -> String {
     let row = |node: &Value| {
         let groups = ["cluster", "data", "programs"].into_iter();
@@ -152,7 +167,8 @@ fn status(status: &Value) -> String {
         let votes = if node["votes"] == true { "yes" } else { "no" };
         [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&leads)]
     };
-    let head = ["NODE", "ZONE", "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
+    let (node, zone) = if is_global(status) { ("GATEWAY", "REGION") } else { ("NODE", "ZONE") };
+    let head = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
     format!(
         "{}agents: {}, pending: {}",
         table(head, items(&status["nodes"]).map(row)),

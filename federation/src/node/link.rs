@@ -120,6 +120,11 @@ impl Link {
         self.open.contains_key(&topic)
     }
 
+    /// Whether the question of this number is open, and went to a group of the other level.
+    pub(super) fn asks_other_level(&self, number: RequestNumber) -> bool {
+        self.open.iter().any(|(topic, question)| question.ask.number == number && topic.group().1 >= 2)
+    }
+
     /// When it first sent the oldest open question to its own data group.
     pub(super) fn awaits_data_since(&self) -> Option<Mono> {
         self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, question)| question.first_sent).min()

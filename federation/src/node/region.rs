@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{Mono, NodeId};
+use quorumscope_core::types::{Mono, NodeId, RequestNumber};
 
 use super::link::Topic;
 use super::{Effect, Node};
@@ -50,6 +50,13 @@ impl Node {
         self.link.connect(global.cluster_voters, global.data_voters);
         self.global_lease.global = Some((global.region, global.timing));
         self
+    }
+
+    /// Whether it waits for this answer from the other level: a host from the global groups, or a gateway from its
+    /// region. The transport must drop all other answers from there.
+    #[must_use]
+    pub fn asks_other_level(&self, number: RequestNumber) -> bool {
+        self.link.asks_other_level(number)
     }
 
     pub(super) fn renew_global(&mut self, now: Mono, out: &mut Vec<Effect>) {

@@ -24,6 +24,7 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     let is_plain = cluster.agents.is_none() && cluster.backup.is_none();
     let all_vote = cluster.members.iter().all(|member| member.role == Role::Voter);
     shards_fit(cluster.shards, cluster.protocol, is_plain && all_vote).map_err(|why| ("cluster.shards".into(), why))?;
+    regions(config)?;
     let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(paired, "relay", "[relay] needs both url and token_file; set both or neither")?;
     numbers(config)
@@ -66,6 +67,13 @@ fn members(config: &NodeConfig) -> Result<(), Mistake> {
         require(new, &format!("federation.security.signers.{index}"), problem)?;
     }
     Ok(())
+}
+
+fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), Mistake> {
+    cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ("cluster.regions".to_owned(), problem))?;
+    let votes = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
+    let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.voters_behind(gateway).is_empty());
+    require(whole, "cluster.regions", "each region needs a gateway that votes and one more voter; list all members")
 }
 
 fn identity(config: &NodeConfig) -> Result<(), Mistake> {

@@ -60,6 +60,11 @@ impl Calls {
         self.next_retry
     }
 
+    /// The agent of an open call.
+    pub(super) fn agent(&self, key: Key) -> Option<AgentId> {
+        self.open.get(&key).map(|open| open.request.agent)
+    }
+
     pub(super) fn sweep(&mut self, now: Mono) {
         self.open.retain(|_, open| !open.answer.is_closed());
         self.callers.retain(|_, (_, since)| now - *since < REMEMBERED);
@@ -132,7 +137,7 @@ impl Life {
         }
     }
 
-    fn holder(&self, agent: AgentId) -> Option<(NodeId, Epoch)> {
+    pub(super) fn holder(&self, agent: AgentId) -> Option<(NodeId, Epoch)> {
         self.cluster()?.agents.get(&agent).and_then(|agent| Some((agent.holder()?, agent.epoch)))
     }
 
@@ -144,9 +149,10 @@ impl Life {
     /// Sends a request to the node that a host has named, or else to the holder.
     fn route(&mut self, key: Key, named: Option<NodeId>) {
         let holder = self.calls.open.get(&key).and_then(|open| self.holder(open.request.agent));
+        let to = named.or(holder.map(|(node, _)| self.entrance(node)));
         let Some(open) = self.calls.open.get_mut(&key) else { return };
         (open.holder, open.redirected, open.sent) = (holder, named.is_some(), open.sent.saturating_add(1));
-        let (to, call) = (named.or(holder.map(|(node, _)| node)), Packet::Call(open.request.clone()));
+        let call = Packet::Call(open.request.clone());
         let pause = if to.is_some_and(|to| self.send(to, call)) { SILENCE } else { SOON };
         self.calls.retry_at(key, self.clock.now().mono + pause);
     }

@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Calls;
 use super::programs::Installed;
+use super::regions::Border;
 use super::{CLUSTER, DATA, Replica};
 use crate::Clock;
 use crate::groups::{self, GroupId, Groups};
@@ -46,6 +47,10 @@ pub(super) enum Packet {
     /// A host asks for the program of this name.
     Fetch(String),
     Program(Bytes),
+    /// The sender leads its region's cluster group.
+    Leads,
+    /// A region's voter passes this gateway's call to the host.
+    Relayed(NodeId, Request),
 }
 
 type Control = Box<dyn FnOnce(&mut Life) + Send>;
@@ -65,6 +70,7 @@ pub(crate) struct Life {
     /// Each missing program, with the time and the number of the last try.
     pub(super) fetching: BTreeMap<String, (Mono, usize)>,
     pub(super) calls: Calls,
+    pub(super) border: Border,
     /// The API's open commands and reads, and the number of the last.
     asked: (BTreeMap<RequestNumber, oneshot::Sender<Outcome>>, u64),
     /// Packets from this node to itself.
@@ -96,6 +102,7 @@ impl Life {
         node: Node,
         groups: Groups<Replica>,
         installed: Arc<Installed>,
+        border: Border,
     ) -> (Handle, impl Future<Output = String>) {
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (fetching, calls, asked, local, effects, next_sweep, failure) = Default::default();
@@ -108,6 +115,7 @@ impl Life {
             installed,
             fetching,
             calls,
+            border,
             asked,
             local,
             effects,
@@ -217,6 +225,7 @@ impl Life {
             self.next_sweep = now + SWEEP_EVERY;
             self.asked.0.retain(|_, answer| !answer.is_closed());
             self.calls.sweep(now);
+            self.tell_gateways();
             let programs: BTreeSet<_> = self.node.copies().filter_map(|agent| self.node.program_of(agent)).collect();
             let programs: Vec<_> = programs.into_iter().map(str::to_owned).collect();
             programs.iter().for_each(|program| self.fetch(program));
@@ -233,6 +242,9 @@ impl Life {
     }
 
     fn on_packet(&mut self, from: NodeId, packet: Packet) {
+        if self.is_abroad(from) {
+            return self.on_packet_from_abroad(from, packet);
+        }
         let (votes, roster) = (self.voters.contains(&from), self.cluster().map(|cluster| &cluster.roster));
         // A node without a replica knows no roster. It believes each certified node's probes, which decide nothing.
         let trusted = roster.is_none_or(|roster| is_trusted(roster, from));
@@ -248,6 +260,8 @@ impl Life {
                 self.groups.submit(group_of(&ask), ask.input(from));
             }
             Packet::Call(request) if votes && trusted => self.on_call(from, request),
+            Packet::Relayed(gateway, request) if votes && trusted => self.on_call(gateway, request),
+            Packet::Leads | Packet::Relayed(..) => {}
             Packet::Reply(client, number, reply) if trusted => self.on_reply(from, (client, number), reply),
             Packet::Fetch(name) if trusted => {
                 if let Some(program) = self.stored(&name) {
@@ -275,6 +289,7 @@ impl Life {
             }
             Effect::Send(to, message) => drop(self.send(to, Packet::Node(message))),
             Effect::Ask(_, ask) if ask.group == Group::Cluster && self.groups.disk_wait() >= SLOW_DISK => {}
+            Effect::Ask(to, ask) if self.is_abroad(to) => drop(self.send(self.entrance(to), Packet::Ask(ask))),
             // A voter knows the leader better than the host's guess does.
             Effect::Ask(guess, ask) => drop(self.send(self.leader(group_of(&ask)).unwrap_or(guess), Packet::Ask(ask))),
             Effect::Reply(client, number, reply) => self.reply((client, number), reply),
@@ -286,7 +301,7 @@ impl Life {
     }
 }
 
-fn group_of(ask: &Ask) -> GroupId {
+pub(super) fn group_of(ask: &Ask) -> GroupId {
     match ask.group {
         Group::Cluster => CLUSTER,
         Group::Data => DATA,

@@ -7,11 +7,13 @@
 //! - `calls` carries a client's request to the agent's host and back.
 //! - `replica` has the state machines, and `programs` brings programs to the hosts.
 //! - `invitation` is what a joining node needs.
+//! - `regions` decides what passes between a region and the global level.
 
 mod calls;
 mod invitation;
 mod life;
 mod programs;
+mod regions;
 mod replica;
 
 use std::sync::Arc;
@@ -89,7 +91,7 @@ impl Server {
         groups.admit_only(voters.clone());
         let (rules, settings) = (Rules::default(), groups::raft_settings(&config)?);
         let unused = if voters.contains(&id) {
-            let cluster = Box::new(ClusterGroup::new(&genesis, rules).explaining());
+            let cluster = Box::new(regions::on_its_level(ClusterGroup::new(&genesis, rules), &config).explaining());
             groups.add(
                 CLUSTER,
                 &settings,
@@ -116,12 +118,12 @@ impl Server {
             rules,
             runtime: installed.clone(),
         };
-        let node = Node::start(host, image.incarnation, clock.now().mono);
+        let node = regions::connect(Node::start(host, image.incarnation, clock.now().mono), &config);
         let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), image.incarnation.0);
         tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
 
         let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-        let (handle, life) = Life::start(id, voters, clock, node, groups, installed);
+        let (handle, life) = Life::start(id, voters, clock, node, groups, installed, regions::Border::new(&config));
         tasks.spawn(life);
         let served = api::federation::serve(listener, config, genesis.id(), peers, handle, random_seed()?);
         tasks.spawn(async move { served.await.to_string() });

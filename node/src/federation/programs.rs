@@ -119,6 +119,7 @@ impl Life {
             self.install(program);
         } else if let Some(voter) = self.voters.get(tries % self.voters.len().max(1)) {
             self.send(*voter, Packet::Fetch(name.into()));
+            self.fetch_abroad(name, tries);
         }
     }
 

@@ -57,7 +57,7 @@ impl Reasons {
                     reasons.push_back((index, kept));
                     reasons.drain(..reasons.len().saturating_sub(MAX_REASONS));
                 }
-                Decision::Done(Chore::Drop(agent)) => drop(self.0.remove(&agent)),
+                Decision::Done(Chore::Drop(agent)) | Decision::Released(agent) => drop(self.0.remove(&agent)),
                 Decision::Reported(..) | Decision::Done(_) => {}
                 _ => cause = Some(decision),
             }

@@ -77,10 +77,11 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, backup, agents, shards, members } = cluster;
+    let Cluster { id, name, protocol, backup, agents, shards, regions, members, others: _ } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
     text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
     text.extend(shards.map(|shards| format!("shards = {shards}\n")));
+    text.extend((!regions.0.is_empty()).then(|| format!("regions = {}\n", serde_json::Value::from(&regions.0[..]))));
     if let Some(Capacity { cpu_milli, memory_mib }) = agents {
         text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
     }
@@ -93,7 +94,9 @@ pub(super) fn cluster(cluster: &Cluster) -> String {
 }
 
 pub(super) fn node(all: &Cluster, member: &Member, token_key: &PublicKey, latency: Option<Duration>) -> String {
-    let profile = if latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
+    // The groups of a region do not cross the delayed links.
+    let crosses = all.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
+    let profile = if crosses && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
     let latency = latency.map(|latency| match latency.subsec_micros() % 1_000 {
         0 => format!("emulated_latency = \"{}ms\"\n", latency.as_millis()),
         _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),

@@ -190,7 +190,7 @@ fn judge(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<NodeId>
     if dialled.is_some_and(|node| node != hello.node) {
         return Err(Refusal::OtherNode);
     }
-    if shared.config.cluster.member(hello.node).is_some_and(|member| member.key != key) {
+    if shared.config.cluster.everyone().any(|member| member.id == hello.node && member.key != key) {
         return Err(Refusal::OtherKey);
     }
     let version = shared.hello.agree(hello)?;
@@ -203,7 +203,10 @@ pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes,
 }
 
 async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
-    let far = shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs);
+    let far = match [shared.hello.node, hello.node].map(|node| shared.config.cluster.regions.gateway_of(node)) {
+        [Some(own), Some(theirs)] => own != theirs,
+        _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
+    };
     let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
     if shared.table().attach(&hello, dialled, &link) {
         let reason = link.run(socket, hello.node, &shared.inbox).await;

@@ -81,11 +81,16 @@ impl Hello {
     pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, NoEntropy> {
         let mut digest = Hasher256::new();
         digest.update(config.cluster.protocol.name().as_bytes()).update(&[0]);
-        for voter in config.cluster.with_role(Role::Voter) {
+        // All regions and their gateways agree on one layout.
+        let whole = config.cluster.whole();
+        for voter in whole.with_role(Role::Voter) {
             digest.number(voter.0.into());
         }
-        if let Ok(genesis) = crate::federation::genesis(&config.cluster) {
+        if let Ok(genesis) = crate::federation::genesis(&whole) {
             digest.update(&genesis.id().0);
+        }
+        for region in &whole.regions.0 {
+            digest.update(region.as_bytes()).update(&[0]);
         }
         if let Some(shards) = config.cluster.shards {
             digest.update(b"shards").number(shards.into());

@@ -144,7 +144,7 @@ impl Peers {
         let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
-        for member in config.cluster.members.iter().filter(|member| member.id != config.node.id) {
+        for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {
             tasks.spawn(connect::dial(Arc::clone(&shared), member.id, member.peer.clone()));
         }
         Ok((Self { shared, _tasks: Arc::new(tasks) }, receiver))

@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use hyper::body::Incoming;
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::cluster::{Agent, Cluster, Command, Mode, Role, Spec};
+use quorumscope_federation::join::Departure;
 use quorumscope_federation::types::{AgentId, Resources, decode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -48,7 +49,7 @@ struct Spawn {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Migrate {
-    to: Option<Named>,
+    to: Option<String>,
     stop_start: bool,
 }
 
@@ -73,7 +74,7 @@ impl Api {
         let plain = asked.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         if !plain || number(&asked.name).is_some() {
             return Err(Problem::malformed(
-                "a name has only letters, digits, - and _, and is no id like a1; change it",
+                "a name has only letters, digits, - and _, and is no id like a1 or g1; change it",
             ));
         }
         let names = match asked.count {
@@ -96,6 +97,8 @@ impl Api {
             related: related.await?,
             ..Spec::default()
         };
+        let hints = spec.clone();
+        self.look(move |_, cluster| check_hints(cluster, &hints)).await?;
         let specs = names.iter().map(|name| Spec { name: name.clone(), ..spec.clone() });
         self.decide(&Command::Spawn(specs.collect())).await?;
         self.listing(move |cluster| names.iter().filter_map(|name| find(cluster, name).ok()).map(describe).collect())
@@ -121,7 +124,7 @@ impl Api {
         if !by.allows(Operation::Admin, "") && !by.allows(Operation::Set, &name) {
             auth::permit(by, Operation::Get, &name)?;
         }
-        Ok(body::json(&shown))
+        Ok(body::json(&self.by_region(shown)))
     }
 
     pub(super) async fn why(&self, id: &str) -> Result<Response, Problem> {
@@ -138,17 +141,18 @@ impl Api {
             let (copies, decisions): (Vec<_>, Vec<_>) = (copies.collect(), decisions.collect());
             Ok(json!({ "id": id.to_string(), "copies": copies, "decisions": decisions }))
         });
-        Ok(body::json(&why.await?))
+        Ok(body::json(&self.by_region(why.await?)))
     }
 
     /// Answers when the move has begun.
     pub(super) async fn migrate(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
         let Migrate { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
-        let (to, mode) = (to.map(|to| to.0), if stop_start { Mode::StopStart } else { Mode::Live });
+        let mode = if stop_start { Mode::StopStart } else { Mode::Live };
         let (agent, state) = self.current(id).await?;
+        let to = to.map(|to| self.place(&to)).transpose()?;
         self.decide(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
         let moving = self.look(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
-        Ok(body::json(&moving.await?))
+        Ok(body::json(&self.by_region(moving.await?)))
     }
 
     pub(super) async fn end(&self, id: &str) -> Result<Response, Problem> {
@@ -165,7 +169,7 @@ impl Api {
 
     async fn listing(&self, list: impl FnOnce(&Cluster) -> Vec<Value> + Send + 'static) -> Result<Response, Problem> {
         let agents = self.look(|_, cluster| Ok(list(cluster))).await?;
-        let text = Value::from_iter([("agents", agents)]).to_string();
+        let text = self.by_region(Value::from_iter([("agents", agents)])).to_string();
         let charge = self.bodies.overdraw(text.len());
         Ok(body::full(body::JSON, body::guarded(text, charge)))
     }
@@ -193,8 +197,26 @@ pub(super) fn no_agent() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-agent", "no running agent has this name or id; list the agents")
 }
 
-fn number(id: &str) -> Option<AgentId> {
-    id.strip_prefix('a')?.parse().ok().map(AgentId)
+pub(super) fn number(id: &str) -> Option<AgentId> {
+    match id.split_at_checked(1)? {
+        ("a", digits) => digits.parse().ok().map(AgentId).filter(|id| !id.is_global()),
+        ("g", digits) => digits.parse().ok().map(AgentId::global),
+        _ => None,
+    }
+}
+
+/// A misspelt zone or node would score nothing, and nobody would notice.
+fn check_hints(cluster: &Cluster, spec: &Spec) -> Result<(), Problem> {
+    let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
+    let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
+    let problem = match unknown {
+        Some(node) => format!("{node} is no node of this federation; `federation status` lists the nodes"),
+        None if spec.zone.is_some_and(|zone| present.clone().all(|(_, it)| it.applicant.profile.zone != zone)) => {
+            "no node of this federation is in this zone; `federation status` lists the zones".into()
+        }
+        None => return Ok(()),
+    };
+    Err(Problem::conflict("refused", problem))
 }
 
 fn describe((id, agent): (AgentId, &Agent)) -> Value {

@@ -6,6 +6,7 @@
 mod agents;
 mod call;
 mod nodes;
+mod regions;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -144,7 +145,8 @@ impl Api {
         body: Incoming,
     ) -> Result<Response, Problem> {
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
-        match route {
+        self.check_level(route, id, head)?;
+        let answer = match route {
             Route::Call => self.call(&*capability()?, id, body).await,
             Route::Show => self.show(&*capability()?, id).await,
             Route::Status => self.status(&*capability()?).await,
@@ -155,7 +157,8 @@ impl Api {
             },
             Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
             Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
-        }
+        };
+        answer.map_err(|problem| self.or_global(id, problem))
     }
 
     async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
@@ -235,7 +238,10 @@ impl Api {
 
     async fn decide(&self, command: &Command) -> Result<(), Problem> {
         let answer: Option<Result<(), Refusal>> = decode(&self.ask(CLUSTER, Some(encode(command))).await?);
-        Ok(answer.unwrap_or(Err(Refusal::Malformed))?)
+        answer.unwrap_or(Err(Refusal::Malformed)).map_err(|refusal| match refusal {
+            Refusal::BadTarget(..) => Problem::conflict("refused", self.with_regions(&refusal.to_string())),
+            _ => refusal.into(),
+        })
     }
 }
 

@@ -52,6 +52,8 @@ impl Api {
         let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
         let id = format!("{:016x}", self.config.cluster.id);
+        let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
+        let gateway = self.gateway().map(|gateway| gateway.to_string());
         let status = self.look(move |life, cluster| {
             // For each node: its agents, its copies, and what they reserve.
             let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
@@ -95,6 +97,8 @@ impl Api {
             Ok(json!({
                 "node": own.to_string(),
                 "cluster": id,
+                "region": region,
+                "gateway": gateway,
                 "applied": cluster.index,
                 "leaders": Value::Object(leaders),
                 "nodes": nodes.collect::<Vec<_>>(),

@@ -38,7 +38,7 @@ async fn a_cut_drops_one_direction_until_it_is_lifted() {
 async fn a_joining_node_needs_no_edit_at_running_nodes() {
     let (site, n4) = (Site::new(), NodeId(4));
     let mut n1 = site.start(N1, 1);
-    keys::add(site.path(), None, Some("c")).unwrap();
+    keys::add(site.path(), None, Some("c"), None).unwrap();
     let mut config = site.config(n4);
     config.node.max_format = Some(1);
     let mut joining = site.start_with(&config, hello(&config, 1));

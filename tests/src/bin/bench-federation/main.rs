@@ -1,9 +1,10 @@
-//! A federation of five processes in three zones: recovery, live migration and placements.
+//! A federation of five processes in three zones: recovery, live migration and placements. And the loss of a region.
 //!
 //! Run it with `cargo xtask bench-federation`. Each measurement starts a new cluster, and panics if an answer is wrong.
 
 mod migration;
 mod recovery;
+mod region;
 
 use std::path::PathBuf;
 use std::thread;
@@ -26,6 +27,7 @@ enum Measure {
     Recovery,
     Migration,
     Placements,
+    Region,
 }
 
 /// Measures a federation of real processes and prints Markdown tables. Progress goes to standard error.
@@ -35,15 +37,18 @@ struct Options {
     #[arg(long, default_value = "target/release/quorumscope")]
     binary: PathBuf,
     /// What to measure
-    #[arg(long, value_delimiter = ',', default_value = "recovery,migration,placements")]
+    #[arg(long, value_delimiter = ',', default_value = "recovery,migration,placements,region")]
     measure: Vec<Measure>,
     /// The emulated one-way delay between zones
     #[arg(long, default_value = "5ms")]
     latency: String,
-    /// How often a zone is killed
+    /// The emulated one-way delay between regions
+    #[arg(long, default_value = "20ms")]
+    region_latency: String,
+    /// How often a zone or a region is killed
     #[arg(long, default_value_t = 12, value_parser = value_parser!(u16).range(1..=1_000))]
     kills: u16,
-    /// The agents in each killed zone
+    /// The agents in each killed zone or region
     #[arg(long, default_value_t = 40, value_parser = value_parser!(u16).range(1..=500))]
     agents: u16,
     /// How often the large agent moves
@@ -77,6 +82,7 @@ fn main() {
             Measure::Recovery => recovery::measure(&options),
             Measure::Migration => migration::measure(&options),
             Measure::Placements => placements(&options),
+            Measure::Region => region::measure(&options),
         }
     }
 }

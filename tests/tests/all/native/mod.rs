@@ -6,6 +6,7 @@ mod chaos;
 mod federation;
 mod logs;
 mod operations;
+mod regions;
 mod shards;
 mod shipped;
 

@@ -1,0 +1,46 @@
+//! How long after the death of a region does each of its global agents answer a write again?
+//!
+//! Each round starts new global counters in one region. Each counter has one client, which checks every count. SIGKILL
+//! then ends the region's node and its gateway. The regions take turns.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorumscope_tests::cluster::{Cluster, Plan, number};
+use quorumscope_tests::federation::{self, Caller, REGIONS, ask, processes, region_of};
+use serde_json::json;
+
+use crate::{Options, row};
+
+pub fn measure(options: &Options) {
+    let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", options.region_latency);
+    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let mut cluster = Cluster::launch(Plan { parent, ..federation::regions(&options.binary, &shape) });
+    let mut times = Vec::new();
+    for (round, region) in (0..options.kills).zip(REGIONS.into_iter().cycle()) {
+        let name = format!("r{round}");
+        let agents = json!({ "name": name, "program": "counter", "zone": region, "count": options.agents });
+        ask(&cluster, "POST /federation/agents?global=true", &agents);
+        let callers = (1..=options.agents).filter_map(|place| {
+            let mut caller = Caller::through(&cluster, &[1, 2, 3], &format!("{name}-{place}"), "s");
+            (number(&caller.increment()["host"]).map(region_of) == Some(region)).then_some(caller)
+        });
+        let (callers, doomed): (Vec<_>, _) = (callers.collect(), processes(&cluster, region));
+        // The kills fall at different moments of the probe interval.
+        thread::sleep(Duration::from_millis(u64::from(round) * 67 % 250));
+        let killed = Instant::now();
+        cluster.kill(&doomed);
+        let recover = move |mut caller: Caller| {
+            caller.increment();
+            killed.elapsed()
+        };
+        let clients: Vec<_> = callers.into_iter().map(|caller| thread::spawn(move || recover(caller))).collect();
+        times.extend(clients.into_iter().map(|client| client.join().expect("each count is right")));
+        eprintln!("round {round}: {region} was killed; all serve after {:?}", killed.elapsed());
+        doomed.iter().for_each(|node| cluster.start(*node));
+        doomed.iter().for_each(|node| cluster.await_applied(*node, 0));
+    }
+    println!("\nThree regions, {} apart, each with a gateway and one node.", options.region_latency);
+    println!("\n| killed regions | agents | p50 | p99 | max |\n| ---: | ---: | ---: | ---: | ---: |");
+    row(&options.kills.to_string(), times);
+}

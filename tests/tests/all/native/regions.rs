@@ -1,0 +1,105 @@
+//! Regions on real processes. A loaded machine may suspect a region at any moment, and the test allows for that.
+
+use std::fs;
+
+use quorumscope_tests::cluster::{Cluster, number};
+use quorumscope_tests::eventually;
+use quorumscope_tests::federation::{self, Caller, processes, region_of};
+use serde_json::{Value, json};
+
+use super::binary;
+
+/// Runs a command with the endpoints of one region.
+fn within(cluster: &Cluster, region: &str, command: &str) -> Result<String, String> {
+    cluster.try_run(&format!("{command} --config cluster/client-{region}.toml"))
+}
+
+/// The command must be safe to repeat.
+fn insist(cluster: &Cluster, region: &str, command: &str) -> String {
+    eventually(&format!("`{command}` succeeds in {region}"), || within(cluster, region, command).ok())
+}
+
+fn refused(cluster: &Cluster, command: &str, sentence: &str) {
+    let refusal = eventually(&format!("`{command}` is decided"), || {
+        Some(cluster.try_run(command).unwrap_err()).filter(|error| !error.contains("did not take the request"))
+    });
+    assert!(refusal.contains(sentence), "{command}: {refusal}");
+}
+
+fn served_in(answer: &Value) -> &'static str {
+    region_of(number(&answer["host"]).expect("an answer names its host"))
+}
+
+/// Moves the global agent until a write is answered in this region.
+fn move_to(cluster: &Cluster, global: &mut Caller, region: &str) {
+    eventually(&format!("the global agent serves in {region}"), || {
+        let _ = within(cluster, region, &format!("agent migrate visits --to {region}"));
+        (served_in(&global.increment()) == region).then_some(())
+    });
+}
+
+#[test]
+fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_global_level() {
+    let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
+    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
+    fs::write(cluster.site.folder.join("visits.wat"), include_str!("../../../../federation/agents/counter.wat"))
+        .unwrap();
+
+    // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.
+    insist(&cluster, "us", "agent run counter --name ballast --cpu-milli 4000");
+    cluster.run("keys add --dir cluster --region us");
+    fs::write(cluster.site.folder.join("invitation"), insist(&cluster, "us", "federation invite")).unwrap();
+    cluster.run("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
+    cluster.start(8);
+
+    insist(&cluster, "eu", "agent run counter --name own");
+    insist(&cluster, "ap", "agent run visits.wat --global");
+    let mut own = Caller::through(&cluster, &[4], "own", "s");
+    let mut global = Caller::through(&cluster, &[1, 2, 3], "visits", "s");
+    own.increment();
+    move_to(&cluster, &mut global, "us");
+    move_to(&cluster, &mut global, "eu");
+    let count = global.increment()["number"].clone();
+    for (region, agent) in [("eu", "visits"), ("us", "g1"), ("ap", "visits")] {
+        assert_eq!(insist(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
+    }
+    refused(&cluster, "agent run counter", "add --global");
+    refused(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
+    refused(&cluster, "agent run counter --data n5 --config cluster/client-eu.toml", "n5 is no node of this");
+    refused(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
+
+    let eu = processes(&cluster, "eu");
+    cluster.kill(&eu);
+    assert_eq!(global.repeat(json!({ "number": 1 }))["number"], count, "a retry gets the first answer");
+    assert_ne!(served_in(&global.increment()), "eu");
+    for (command, rows) in
+        [("federation status", &["n1 eu yes down"][..]), ("agent why visits", &["us holder", "ap holder"])]
+    {
+        eventually(&format!("`{command}` shows the global level"), || {
+            let output = insist(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
+            rows.iter().any(|row| output.contains(row)).then_some(())
+        });
+    }
+    refused(&cluster, "agent call own --config cluster/client-ap.toml", "no running agent");
+
+    // The region returns with its own agent, and gives up the global one.
+    eu.iter().for_each(|node| cluster.start(*node));
+    own.increment();
+    eventually("eu has released the global agent", || {
+        move_to(&cluster, &mut global, "ap");
+        (!insist(&cluster, "eu", "agent list").contains("g1")).then_some(())
+    });
+
+    cluster.kill(&[2, 3]);
+    eventually("the last gateway has lost its lease", || (!cluster.has_applied(1, 0)).then_some(()));
+    own.increment();
+    insist(&cluster, "eu", "agent run queue");
+    assert_eq!(within(&cluster, "eu", "agent call queue +job --timeout 60s").map(drop), Ok(()));
+
+    cluster.start(3);
+    global.increment();
+    let _ = within(&cluster, "eu", "agent stop visits --timeout 60s");
+    eventually("the global agent is gone", || {
+        (!insist(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
+    });
+}
