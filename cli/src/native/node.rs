@@ -62,20 +62,17 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 /// A federation's node ends at the first, because its peers need no handover. A sharded node does too.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let data = config.node.data.clone();
+    let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
     let mut stop = std::pin::pin!(told_to_stop());
-    if config.cluster.agents.is_some() {
+    if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
         let run = async {
-            let mut server = Server::start(config).await.map_err(|error| failure(&data, &error))?;
-            Err(Failure::environment(format!("the node stopped: {}", server.failure().await)))
+            Ok(match config.cluster.shards {
+                Some(_) => shards::Server::start(config).await?.failure().await,
+                None => Server::start(config).await?.failure().await,
+            })
         };
-        return tokio::select! { biased; () = stop => Ok(()), failed = run => failed };
-    }
-    if config.cluster.shards.is_some() {
-        let run = async {
-            let mut server = shards::Server::start(config).await.map_err(|error| failure(&data, &error))?;
-            Err(Failure::environment(format!("the node stopped: {}", server.failure().await)))
-        };
-        return tokio::select! { biased; () = stop => Ok(()), failed = run => failed };
+        let ended = tokio::select! { biased; () = stop => return Ok(()), ended = run => ended };
+        return Err(ended.map_or_else(|error| failure(&data, &error), stopped));
     }
     let mut daemon = tokio::select! {
         biased;
@@ -84,7 +81,7 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     };
     tokio::select! {
         () = stop => {}
-        fact = daemon.failure() => return Err(Failure::environment(format!("the node stopped: {fact}"))),
+        fact = daemon.failure() => return Err(stopped(fact)),
     }
     tokio::select! { () = daemon.stop() => {}, () = told_to_stop() => {} }
     Ok(())

@@ -22,16 +22,28 @@ pub(super) struct Problem {
     detail: Cow<'static, str>,
     /// The node to ask instead.
     leader: Option<NodeId>,
+    /// The methods to use instead.
+    allow: Option<HeaderValue>,
 }
 
 impl Problem {
     /// `code` is for programs and stays stable. `detail` tells a person what to do.
     pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, code, detail: detail.into(), leader: None }
+        Self { status, code, detail: detail.into(), leader: None, allow: None }
     }
 
     pub(super) fn code(&self) -> &'static str {
         self.code
+    }
+
+    /// No operation matches the request. `methods` are those of its path.
+    pub(super) fn no_route(methods: &[&str]) -> Self {
+        if methods.is_empty() {
+            return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
+        }
+        let methods = methods.join(", ");
+        let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path takes {methods}"));
+        Self { allow: methods.try_into().ok(), ..problem }
     }
 
     pub(super) fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
@@ -90,6 +102,7 @@ impl Problem {
         *response.status_mut() = self.status;
         let extra = match self.status {
             StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
+            StatusCode::METHOD_NOT_ALLOWED => self.allow.map(|methods| (header::ALLOW, methods)),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 Some((header::RETRY_AFTER, HeaderValue::from_static("1")))
             }

@@ -1,21 +1,21 @@
 //! Maps a request to its handler.
 //!
-//! [`OPERATIONS`] is the only list of paths in the code. A test compares it with `openapi.json`.
+//! Each of the three services has one table like [`OPERATIONS`], in which [`find`] looks. A test compares each table
+//! with its `openapi.json`.
 
 use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, HeaderValue};
+use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
-use hyper::{Request, StatusCode};
+use hyper::{Method, Request};
 
+use super::Api;
 use super::body::{self, Response};
 use super::connections::Activity;
 use super::problem::Problem;
-use super::{Api, kv};
-use crate::peers::Peers;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
@@ -79,25 +79,13 @@ pub(super) const DOCUMENT: &str = include_str!("openapi.json");
 
 pub(super) async fn answer(api: &Arc<Api>, activity: &Activity, request: Request<Incoming>) -> Response {
     let (head, body) = request.into_parts();
-    let path = if head.uri.path().starts_with(kv::PREFIX) { KV } else { head.uri.path() };
-    let answer = match OPERATIONS.iter().find(|(method, known, _)| *known == path && *method == head.method) {
-        Some((_, _, route)) => dispatch(api, activity, *route, &head, body).await,
-        None => {
-            let methods = OPERATIONS.iter().filter(|(_, known, _)| *known == path).map(|(method, ..)| *method);
-            return unknown(&api.context.peers, methods.collect(), &head);
-        }
-    };
+    let answer = dispatch(api, activity, &head, body).await;
     answer.unwrap_or_else(|problem| problem.into_response(&api.context.peers, &head.uri))
 }
 
 /// The rare handlers are boxed, which keeps the future of a put or a get small.
-async fn dispatch(
-    api: &Arc<Api>,
-    activity: &Activity,
-    route: Route,
-    head: &Parts,
-    body: Incoming,
-) -> Result<Response, Problem> {
+async fn dispatch(api: &Arc<Api>, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
+    let (route, _) = find(&OPERATIONS, &head.method, head.uri.path())?;
     let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
     match route {
         Route::Put => api.put(&*capability()?, head, body).await,
@@ -125,17 +113,24 @@ async fn open(api: &Api, route: Open) -> Result<Response, Problem> {
     }
 }
 
-/// The answer to a request that no operation matches. `methods` are those of its path.
-pub(super) fn unknown(peers: &Peers, methods: Vec<&str>, head: &Parts) -> Response {
-    let respond = |problem: Problem| problem.into_response(peers, &head.uri);
-    if methods.is_empty() {
-        return respond(Problem::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json"));
-    }
-    let methods = methods.join(", ");
-    let detail = format!("this path takes {methods}");
-    let mut response = respond(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", detail));
-    response.headers_mut().extend(HeaderValue::try_from(methods).ok().map(|methods| (ALLOW, methods)));
-    response
+/// Finds a request in a service's table of methods, paths and routes. Returns the route and the path's parameter.
+pub(super) fn find<'a, R: Copy>(
+    operations: &[(&str, &str, R)],
+    method: &Method,
+    path: &'a str,
+) -> Result<(R, &'a str), Problem> {
+    let mut candidates = operations.iter().filter(|(known, ..)| known == method);
+    candidates.find_map(|(_, template, route)| Some((*route, fill(template, path)?))).ok_or_else(|| {
+        let others = operations.iter().filter(|(_, template, _)| fill(template, path).is_some());
+        Problem::no_route(&others.map(|(method, ..)| *method).collect::<Vec<_>>())
+    })
+}
+
+/// The part of `path` that stands for the template's one parameter, or `""` without one. Only `{key}` may hold `/`.
+fn fill<'a>(template: &str, path: &'a str) -> Option<&'a str> {
+    let Some((before, rest)) = template.split_once('{') else { return (template == path).then_some("") };
+    let (name, after) = rest.split_once('}')?;
+    path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
 }
 
 /// The value of `name`, the only query parameter of this operation. A misspelt `ttl_ms` must not store a key for ever.
@@ -152,4 +147,14 @@ pub(super) fn header<T: FromStr>(head: &Parts, name: &'static str) -> Result<Opt
     let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
     let invalid = || Problem::malformed(format!("the header {name} is invalid; see /openapi.json"));
     head.headers.get(name).map(|value| parse(value).ok_or_else(invalid)).transpose()
+}
+
+#[cfg(test)]
+#[test]
+fn a_parameter_is_one_segment_and_a_key_is_the_rest_of_the_path() {
+    let table = [("GET", "/a/{id}", 1), ("POST", "/a/{id}/call", 2), ("GET", "/a", 3), ("GET", "/kv/{key}", 4)];
+    let get = |path| find(&table, &Method::GET, path).map_err(|problem| problem.code());
+    assert_eq!(["/a/call", "/a", "/kv/x/y"].map(get), [Ok((1, "call")), Ok((3, "")), Ok((4, "x/y"))]);
+    assert_eq!(["/a/x/call", "/a/x/y/call", "/ab"].map(get), [Err("no-method"), Err("no-path"), Err("no-path")]);
+    assert_eq!(find(&table, &Method::POST, "/a/x/call").ok(), Some((2, "x")));
 }

@@ -120,29 +120,12 @@ pub(crate) async fn serve(
 impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
-        let (path, id) = match head.uri.path().strip_prefix("/federation/agents/") {
-            Some(rest) => {
-                let (id, action) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-                (format!("/federation/agents/{{id}}{action}"), id)
-            }
-            None => (head.uri.path().to_owned(), ""),
-        };
-        let known = OPERATIONS.iter().filter(|(_, known, _)| *known == path);
-        let answer = match known.clone().find(|(method, ..)| *method == head.method) {
-            Some((.., route)) => self.dispatch(activity, *route, id, &head, body).await,
-            None => return route::unknown(&self.peers, known.map(|(method, ..)| *method).collect(), &head),
-        };
+        let answer = self.dispatch(activity, &head, body).await;
         answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
     }
 
-    async fn dispatch(
-        &self,
-        activity: &Activity,
-        route: Route,
-        id: &str,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
+    async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
+        let (route, id) = route::find(&OPERATIONS, &head.method, head.uri.path())?;
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
         match route {
             Route::Call => self.call(&*capability()?, id, body).await,

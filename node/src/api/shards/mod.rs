@@ -106,23 +106,13 @@ pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peer
 impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
-        let is_key = KEYS.iter().any(|path| head.uri.path().starts_with(path.trim_end_matches("{key}")));
-        let path = if is_key { KEYS[0] } else { head.uri.path() };
-        let known = OPERATIONS.iter().filter(|(_, known, _)| *known == path);
-        let answer = match known.clone().find(|(method, ..)| *method == head.method) {
-            Some((.., route)) => self.dispatch(activity, *route, &head, body).await,
-            None => return route::unknown(&self.peers, known.map(|(method, ..)| *method).collect(), &head),
-        };
+        let answer = self.dispatch(activity, &head, body).await;
         answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
     }
 
-    async fn dispatch(
-        &self,
-        activity: &Activity,
-        route: Route,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
+    async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
+        let is_key = KEYS.iter().any(|path| head.uri.path().starts_with(path.trim_end_matches("{key}")));
+        let (route, _) = route::find(&OPERATIONS, &head.method, if is_key { KEYS[0] } else { head.uri.path() })?;
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
         match route {
             Route::Key(operation) => self.key(&*capability()?, operation, head, body).await,
