@@ -74,7 +74,9 @@ impl Life {
     /// A region's leader makes itself known to the gateways, so they need no list of the region's voters.
     pub(super) fn tell_gateways(&mut self) {
         if self.groups.get(CLUSTER).is_some_and(|group| group.raft().role() == Role::Leader) {
-            self.gateways_abroad().into_iter().for_each(|gateway| drop(self.send(gateway, Packet::Leads)));
+            for gateway in self.gateways_abroad() {
+                self.send(gateway, Packet::Leads);
+            }
         }
     }
 

@@ -10,6 +10,26 @@ fn load(path: &Path) -> NodeConfig {
     NodeConfig::load_with(path, []).unwrap()
 }
 
+fn in_regions(names: &[&str]) -> Plan {
+    let regions = Regions(names.iter().map(|name| (*name).into()).collect());
+    Plan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..Plan::default() }
+}
+
+#[test]
+fn a_node_of_a_region_has_the_regions_members_and_dials_the_gateways() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = ["eu.example", "us.example", "ap.example"].map(String::from).into();
+    let files = generate(dir.path(), &Plan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
+    let dialled = |file| load(file).cluster.dialled().map(|member| member.id.0).collect::<Vec<_>>();
+    assert_eq!((files.len(), dialled(&files[1]), dialled(&files[4])), (9, vec![1, 2, 3], vec![5, 8, 1, 2, 3]));
+    assert!(matches!(add(dir.path(), Some("b.example"), None, None), Err(KeysError::Input(_))));
+    let added = load(&add(dir.path(), Some("b.example"), None, Some("us")).unwrap());
+    assert_eq!((added.node.id, added.cluster.with_role(Role::Voter)), (NodeId(11), vec![NodeId(5), NodeId(8)]));
+    let endpoints = |file| ClientConfig::load(dir.path().join(file)).unwrap().endpoints.join(" ");
+    assert_eq!(endpoints("client.toml"), "https://eu.example:7101 https://us.example:7102 https://ap.example:7103");
+    assert_eq!(endpoints("client-us.toml"), "https://us.example:7105 https://us.example:7108 https://b.example:7111");
+}
+
 #[test]
 fn each_node_gets_its_host_ports_zone_and_role() {
     let dir = tempfile::tempdir().unwrap();
@@ -22,7 +42,7 @@ fn each_node_gets_its_host_ports_zone_and_role() {
     assert_eq!((own.zone.as_deref(), own.role), (Some("x"), Role::Observer));
     assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
     assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
-    assert!(matches!(add(dir.path(), None, None), Err(KeysError::Input(_))), "no host is shared");
+    assert!(matches!(add(dir.path(), None, None, None), Err(KeysError::Input(_))), "no host is shared");
 }
 
 #[cfg(unix)]
@@ -48,6 +68,11 @@ fn one_file_in_the_way_or_a_wrong_plan_writes_nothing() {
         Plan { hosts: vec!["0.0.0.0".into()], ..plan() },
         Plan { hosts: vec!["a".into(), "b".into()], ..plan() },
         Plan { latency: Some(Duration::from_millis(1)), ..plan() },
+        Plan { agents: None, ..in_regions(&["eu", "us", "ap"]) },
+        in_regions(&["eu", "us"]),
+        in_regions(&["eu", "us", "us"]),
+        in_regions(&["eu", "us", "n1"]),
+        in_regions(&["eu", "us", "../ap"]),
     ] {
         assert!(matches!(generate(dir.path(), &wrong), Err(KeysError::Input(_))), "{wrong:?}");
     }
@@ -61,8 +86,8 @@ fn one_file_in_the_way_or_a_wrong_plan_writes_nothing() {
 fn an_added_node_never_gets_an_id_that_was_issued() {
     let dir = tempfile::tempdir().unwrap();
     generate(dir.path(), &Plan::default()).unwrap();
-    std::fs::remove_dir_all(add(dir.path(), None, None).unwrap().parent().unwrap()).unwrap();
-    let config = load(&add(dir.path(), None, Some("z")).unwrap());
+    std::fs::remove_dir_all(add(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
+    let config = load(&add(dir.path(), None, Some("z"), None).unwrap());
     assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
     assert_eq!(config.cluster.with_role(Role::Joining), [4, 5].map(NodeId));
     assert!(tls::peer_ends(&config).is_ok());
