@@ -35,6 +35,10 @@ pub(super) enum Topic {
     Resign,
     /// The node's own `Knows`.
     Version,
+    /// A leader's read of the voters.
+    Voters,
+    /// A leader's report about its group's members.
+    Aligned(u8),
     /// The report of a chore.
     Done(Chore),
     /// An agent's history.
@@ -61,6 +65,8 @@ impl Topic {
             | Self::Health(_)
             | Self::Resign
             | Self::Version
+            | Self::Voters
+            | Self::Aligned(_)
             | Self::Done(_) => (Group::Cluster, 0),
             Self::History(agent) if agent.is_global() => (Group::Data, 3),
             Self::History(_) | Self::Chore(_) | Self::Reach => (Group::Data, 1),
@@ -116,8 +122,22 @@ impl Link {
         (self.groups[2], self.groups[3]) = (Voters::of(cluster), Voters::of(data));
     }
 
+    /// Names the present voters of its own two groups.
+    pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
+        for voters in self.groups.iter_mut().take(2) {
+            let kept = Some(voters.guess).filter(|guess| all.contains(guess));
+            *voters = Voters::of(all.to_vec());
+            voters.guess = kept.unwrap_or(voters.guess);
+        }
+    }
+
     pub(super) fn is_open(&self, topic: Topic) -> bool {
         self.open.contains_key(&topic)
+    }
+
+    /// Whether the question of this number is open, and went to a group of the other level.
+    pub(super) fn asks_other_level(&self, number: RequestNumber) -> bool {
+        self.open.iter().any(|(topic, question)| question.ask.number == number && topic.group().1 >= 2)
     }
 
     /// When it first sent the oldest open question to its own data group.
