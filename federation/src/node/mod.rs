@@ -2,7 +2,8 @@
 //!
 //! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. The program
 //! that runs it also runs the groups' protocols, on their voters. It calls [`Node::tick`] when the node's clock reaches
-//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], and carries out the [`Effect`]s.
+//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], [`Node::deliver`] and
+//! [`Node::begin_turn`], and carries out the [`Effect`]s.
 //!
 //! A node stores nothing but the count of its starts. Its lease comes from a linearizable read of its [`View`], and it
 //! guards only reads from memory: the data group fences writes.
@@ -10,12 +11,15 @@
 //! The program must authenticate its peers. The groups believe the node number in a command.
 
 mod copy;
+mod deliver;
 mod gateway;
 mod lead;
 mod link;
 mod message;
 mod reach;
 mod region;
+mod turn;
+mod voters;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +28,7 @@ use quorumscope_core::types::{Incarnation, Mono, NodeId};
 
 pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
 pub use region::Global;
+pub use voters::counts_before_up;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
 use crate::cluster::{Command, Health, Refusal, View};
@@ -32,21 +37,24 @@ use crate::join::Application;
 use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
 use crate::types::{AgentId, Life, Version, decode};
-use copy::{AgentCopy, Context};
+use copy::{AgentCopy, Context, reply};
+use deliver::Deliveries;
 use gateway::Gateway;
 use lead::Leadership;
 use link::{Link, Topic};
 use reach::Reach;
 use region::GlobalLease;
+use turn::Turn;
+use voters::Electorate;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Its number.
     pub id: NodeId,
-    /// The voters of the cluster group.
+    /// The first voters of the cluster group, sorted.
     pub cluster_voters: Vec<NodeId>,
-    /// The voters of the data group.
+    /// The first voters of the data group, sorted. After a change both groups have the same voters.
     pub data_voters: Vec<NodeId>,
     /// Its request to join. A founder needs none.
     pub application: Option<Box<Application>>,
@@ -91,7 +99,10 @@ pub struct Node {
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
+    deliveries: Deliveries,
+    turn: Turn,
     reach: Reach,
+    electorate: Electorate,
     global_lease: GlobalLease,
     gateway: Option<Gateway>,
 }
@@ -102,7 +113,7 @@ impl Node {
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
             program: Version::LATEST,
-            life: Life { start, deaths: 0 },
+            life: Life { start, deaths: 0, disk: 0 },
             standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
             lease_end: now,
             was_leased: false,
@@ -115,7 +126,10 @@ impl Node {
             rumours: Rumours::default(),
             gossip_peers: Vec::new(),
             leadership: None,
+            deliveries: Deliveries::default(),
+            turn: Turn::default(),
             reach: Reach::default(),
+            electorate: Electorate::default(),
             global_lease: GlobalLease::default(),
             gateway: None,
             config,
@@ -189,13 +203,13 @@ impl Node {
             Message::Hint => self.renew_now(now, out),
             Message::TryData => self.on_try_data(now, from, out),
             Message::DataAnswers => self.on_data_answers(now),
+            Message::Voters(voters) => self.learn_voters(&voters),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
-                let refuse = |reply| Effect::Reply(request.client, request.number, reply);
                 match copies.get_mut(&request.agent) {
-                    _ if request.bytes.len() > MAX_MESSAGE_BYTES => cx.out.push(refuse(Reply::TooLarge)),
+                    _ if request.bytes.len() > MAX_MESSAGE_BYTES => reply(&request, Reply::TooLarge, &mut cx),
                     Some(copy) => copy.on_request(request, &mut cx),
-                    None => cx.out.push(refuse(Reply::Elsewhere(None))),
+                    None => reply(&request, Reply::Elsewhere(None), &mut cx),
                 }
             }
             Message::Told { start, number, outcome } => match self.link.on_told(now, (start, number), outcome, out) {
@@ -216,6 +230,8 @@ impl Node {
                 Some((topic @ (Topic::Mirror | Topic::Region), _, answer)) => {
                     self.on_region_answer(now, topic, &answer, out)
                 }
+                Some((Topic::Voters, sent, answer)) => self.on_voters_read(sent, &answer),
+                Some((Topic::Aligned(_), ..)) => {}
                 Some((Topic::Reach, ..)) => self.on_reached(now, out),
                 Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
                 | None => {}
@@ -275,6 +291,7 @@ impl Node {
             }
             (Standing::Started | Standing::Stranded | Standing::Refused, _) | (_, None) => return,
         };
+        self.electorate.accepted |= self.standing == Standing::Started;
         self.renew_now(now, out);
     }
 
@@ -322,7 +339,7 @@ impl Node {
     /// The node is down. Its reservations are gone, so it starts empty.
     fn become_new_life(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
-        self.link.cancel(|topic| !matches!(topic, Topic::Health(_)));
+        self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
         self.life.deaths = self.life.deaths.saturating_add(1);
         (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }
@@ -334,9 +351,7 @@ impl Node {
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // A process that wakes from a pause may see a request before its next tick.
         let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
-        (
-            &mut self.copies,
-            Context { config: &self.config, now, leased, global_lease: &self.global_lease, link: &mut self.link, out },
-        )
+        let Self { copies, config, global_lease, link, turn, .. } = self;
+        (copies, Context { config, now, leased, global_lease, link, turn, out })
     }
 }

@@ -6,9 +6,11 @@
 use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::check::{Invariant, PROGRAM};
+use super::effects::RELAY;
 use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
+use super::voters;
 use crate::cluster::{Mode, Spec};
-use crate::data::MAX_SESSIONS;
+use crate::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use crate::node::Step;
 use crate::rules::Rule;
 use crate::types::{AgentId, Resources, Zone};
@@ -21,8 +23,17 @@ const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
-pub const EXAMPLES: [&str; 8] =
-    ["host-lost", "zone-lost", "live-move", "target-lost", "node-leaves", "agent-ends", "host-returns", "split-region"];
+pub const EXAMPLES: [&str; 9] = [
+    "host-lost",
+    "zone-lost",
+    "live-move",
+    "target-lost",
+    "node-leaves",
+    "agent-ends",
+    "host-returns",
+    "voter-replaced",
+    "split-region",
+];
 
 /// The example of this name, or the witness of the rule of this name.
 #[must_use]
@@ -41,6 +52,7 @@ pub fn script(name: &str) -> Option<Script> {
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
         "host-returns" => host_returns(),
+        "voter-replaced" => voters::voter_replaced(),
         "split-region" => three_regions([disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)))]),
         _ => witness(name.parse().ok()?).0,
     })
@@ -130,6 +142,10 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
             (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
         }
+        Rule::KeepMajority => (voters::demotion_beside_a_dead_voter(), Invariant::Progress),
+        Rule::ReadVotersFirst => (voters::restarts_after_a_promotion(), Invariant::Voters),
+        Rule::AnnounceVoters => (voters::all_voters_replaced(), Invariant::Progress),
+        Rule::SameDisk | Rule::EmptyStoreWaits => (voters::disk_lost(), Invariant::LostDisk),
         Rule::RegionLease => {
             let split = disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)));
             (three_regions([split]), Invariant::OneReader)
@@ -150,6 +166,33 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             script.regions[0].steps =
                 VOTERS.iter().map(|voter| at(3_000, Action::Crash(NodeId(*voter), FOREVER))).collect();
             (script, Invariant::Progress)
+        }
+        Rule::EffectsWithRecord => (relays(&["counter-2 "], zombie), Invariant::EffectIsRecorded),
+        Rule::TakeFirst => {
+            let slow = delay(3_000, VOTERS, &[5], Traffic::Any, 600, 300);
+            (relays(&["counter-2 "], [slow]), Invariant::EffectRunsOnce)
+        }
+        Rule::RepeatEffects => {
+            (relays(&["counter-2 "], [lose(3_000, VOTERS, &[5], Traffic::Any, 400)]), Invariant::Progress)
+        }
+        Rule::BoundMailbox => (relays(&["nobody "], [at(4_000, Action::Heal)]), Invariant::MailboxFits),
+        Rule::WaitForRoom => {
+            let mut script = relays(&["relay-2 counter-3 ", ""], [at(3_000, Action::Crash(NodeId(6), FOREVER))]);
+            script.clients.truncate(1);
+            (script, Invariant::EffectRunsOnce)
+        }
+        Rule::NoCircularWait => {
+            let doubling = "relay-2,relay-2 relay-1,relay-1 ".repeat(4);
+            (relays(&[&doubling, ""], [at(3_000, Action::Heal)]), Invariant::Progress)
+        }
+        Rule::WaitHasTurn => {
+            // a1 runs on the data group's only voter, so it would win each free place.
+            let flood = format!("relay-1 {} ", ["counter-3"; 16].join(","));
+            let script = relays(&[&flood, "relay-2 counter-3 "], [at(4_000, Action::Heal)]);
+            (Script { data_voters: vec![SOURCE], latency: (millis(30), millis(40)), ..script }, Invariant::Progress)
+        }
+        Rule::AcknowledgeByNumber => {
+            (relays(&["device "], [delay(3_000, &[0], VOTERS, Traffic::Data, 300, 1_000)]), Invariant::EffectRunsOnce)
         }
         Rule::DecideByLog => {
             let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
@@ -187,6 +230,16 @@ fn end_during_start() -> Script {
 fn host_returns() -> Script {
     let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
     with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
+}
+
+/// A relay with a writer for each route, and then a counter, on n4, n5 and n6. Clients fill a mailbox with two effects.
+fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    let count = routes.len() as u32;
+    let spec =
+        |number| Spec { data: vec![NodeId(3 + number)], ..if number > count { agent(number) } else { relay(number) } };
+    let routes: Vec<_> = (1..).map(AgentId).zip(routes.iter().map(|route| String::from(*route))).collect();
+    let clients = routes.iter().map(|(relay, _)| (*relay, 0)).collect();
+    Script { agents: (1..=count + 1).map(spec).collect(), clients, routes, mailbox_bytes: 512, ..with(steps) }
 }
 
 /// Three regions that begin like any other script. The global counter g1 runs in the first.
@@ -227,6 +280,8 @@ pub(crate) fn calm() -> Script {
         old: Nodes(0),
         directory: false,
         sessions: MAX_SESSIONS,
+        routes: Vec::new(),
+        mailbox_bytes: MAILBOX_BYTES,
         steps: Vec::new(),
         promise: None,
         regions: Vec::new(),
@@ -251,11 +306,16 @@ pub(crate) fn agent(number: u32) -> Spec {
     }
 }
 
-fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+/// The same as a relay.
+pub(super) fn relay(number: u32) -> Spec {
+    Spec { name: format!("relay-{number}"), program: RELAY.into(), ..agent(number) }
+}
+
+pub(super) fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script { steps: steps.into_iter().collect(), ..calm() }
 }
 
-fn millis(count: u64) -> Span {
+pub(super) fn millis(count: u64) -> Span {
     Span::from_millis(count)
 }
 
@@ -263,7 +323,7 @@ fn time(ms: u64) -> Time {
     Time(0) + millis(ms)
 }
 
-fn at(ms: u64, action: Action) -> (When, Action) {
+pub(super) fn at(ms: u64, action: Action) -> (When, Action) {
     (When::At(time(ms)), action)
 }
 
@@ -271,11 +331,11 @@ fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
     at(ms, Action::Pause { node, lasts: millis(lasts_ms), timers_first: false })
 }
 
-fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
+pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
     Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
 }
 
-fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
+pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
     at(ms, Action::Disturb(fault))
 }
 

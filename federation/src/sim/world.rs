@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
@@ -89,7 +89,8 @@ impl World {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
-        let checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        checker.mailboxes.limit = script.mailbox_bytes;
         let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
         let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
         // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
@@ -105,7 +106,10 @@ impl World {
             blank: [
                 Observed::Cluster(cluster, observer.clone()),
                 Observed::Data(
-                    DataGroup::new(options.rules).with_sessions(script.sessions).with_chunks(chunk),
+                    DataGroup::new(options.rules)
+                        .with_sessions(script.sessions)
+                        .with_chunks(chunk)
+                        .with_mailboxes(script.mailbox_bytes),
                     observer.clone(),
                 ),
             ],
@@ -166,6 +170,7 @@ impl World {
     pub fn report(mut self) -> Report {
         let checker = &mut self.observer.borrow_mut().checker;
         self.coverage.records = checker.records();
+        self.coverage.add(&checker.mailboxes.coverage);
         let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
         Report {
             violation,
@@ -243,12 +248,18 @@ impl World {
         self.at(arrival, Due::Packet(from, to, packet));
     }
 
-    fn start(&mut self, node: NodeId) {
-        let (now, seed, mut blank) = (self.now, self.rng.bits(), self.blank.clone());
+    /// The scheduler that a node's program knows, and the first state of its replicas.
+    fn program(&self, node: NodeId) -> (Version, [Observed; 2]) {
+        let mut blank = self.blank.clone();
         let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
         if let [Observed::Cluster(group, _), _] = &mut blank {
             group.program = program;
         }
+        (program, blank)
+    }
+
+    fn start(&mut self, node: NodeId) {
+        let (now, seed, (program, blank)) = (self.now, self.rng.bits(), self.program(node));
         let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
         machine.start(now, &blank, seed);
         (machine.paused, machine.wake) = ((now, false), Some(now));
@@ -261,6 +272,12 @@ impl World {
     /// Passes a packet or, without one, a wake-up to a node.
     fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
         let now = self.now;
+        if let Some((_, Packet::Raft(group, _))) = input
+            && self.machine(id).is_some_and(|machine| machine.lacks(group))
+        {
+            let (seed, (_, blank)) = (self.rng.bits(), self.program(id));
+            self.machine(id).into_iter().for_each(|machine| machine.start_replica(now, group, &blank, seed));
+        }
         let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
         let Some(machine) = running else { return };
         let (awake, timers_first) = machine.paused;
@@ -294,6 +311,10 @@ impl World {
         let decisions = core::mem::take(&mut self.observer.borrow_mut().decisions);
         decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
         outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
+        if let Some(message) = outbox.announcement.take() {
+            let others = (1..=self.machines.len() as u32).map(NodeId).filter(|other| *other != id);
+            others.for_each(|other| self.send(id, other, Packet::Node(message.clone())));
+        }
         for effect in outbox.effects.drain(..) {
             if let Effect::Reply(client, number, reply) = &effect {
                 self.observer.borrow_mut().checker.replied((id, life), (*client, *number), reply);
@@ -327,6 +348,9 @@ impl World {
                 if let Event::Began(_, step) = event {
                     self.trigger(step);
                 }
+                if let (Event::Refused(_), Some(machine)) = (&event, self.machine(id)) {
+                    machine.refused = true;
+                }
                 self.note(Line::Node(id, event));
             }
         }
@@ -335,7 +359,8 @@ impl World {
     fn on_outside(&mut self, packet: Packet) {
         if let Packet::Reply(client, number, reply) = packet {
             self.on_reply(client, number, &reply);
-        } else if let Packet::Told(_, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) = packet
+        } else if let Packet::Told(Group::Cluster, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) =
+            packet
             && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
         {
             self.note(Line::Refused(refusal));
@@ -344,6 +369,7 @@ impl World {
 
     fn review(&mut self) {
         self.spawn();
+        self.review_effects();
         if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
             match self.unsettled() {
                 None => self.settled = true,
@@ -361,7 +387,11 @@ impl World {
     pub fn is_excused(&self) -> bool {
         let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
         let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
-        let whole = has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters);
+        let voters = &self.observer.borrow().checker.cluster.voters;
+        let whole = match voters.index {
+            LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
+            _ => has_majority(&voters.counted()),
+        };
         self.endless && !(whole && self.cuts.is_empty())
     }
 
@@ -387,8 +417,14 @@ impl World {
         {
             return Some(format!("the move of {id} does not end"));
         }
+        if cluster.voters.are_changing() {
+            return Some("the change of the voters does not end".into());
+        }
         if let Some(chore) = cluster.chores.first() {
             return Some(format!("the data group does not learn that {chore}"));
+        }
+        if let Some(what) = self.observer.borrow().checker.mailboxes.undelivered(cluster) {
+            return Some(what);
         }
         // The checker has seen to it that no node fits a pending agent.
         let pending = |client: &Client| {
@@ -406,7 +442,9 @@ fn traffic(packet: &Packet) -> Traffic {
         Packet::Ask(ask) if ask.group == Group::Data => Traffic::Data,
         Packet::Told(Group::Data, _) => Traffic::Data,
         Packet::Ask(ask) if !ask.read => Traffic::Commands,
-        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint) => Traffic::Views,
+        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint | Message::Voters(_)) => {
+            Traffic::Views
+        }
         Packet::Node(
             Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
         )

@@ -6,6 +6,7 @@
 mod agents;
 mod call;
 mod nodes;
+mod regions;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -120,31 +121,15 @@ pub(crate) async fn serve(
 impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
-        let (path, id) = match head.uri.path().strip_prefix("/federation/agents/") {
-            Some(rest) => {
-                let (id, action) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-                (format!("/federation/agents/{{id}}{action}"), id)
-            }
-            None => (head.uri.path().to_owned(), ""),
-        };
-        let known = OPERATIONS.iter().filter(|(_, known, _)| *known == path);
-        let answer = match known.clone().find(|(method, ..)| *method == head.method) {
-            Some((.., route)) => self.dispatch(activity, *route, id, &head, body).await,
-            None => return route::unknown(&self.peers, known.map(|(method, ..)| *method).collect(), &head),
-        };
+        let answer = self.dispatch(activity, &head, body).await;
         answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
     }
 
-    async fn dispatch(
-        &self,
-        activity: &Activity,
-        route: Route,
-        id: &str,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
+    async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
+        let (route, id) = route::find(&OPERATIONS, &head.method, head.uri.path())?;
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
-        match route {
+        self.check_level(route, id, head)?;
+        let answer = match route {
             Route::Call => self.call(&*capability()?, id, body).await,
             Route::Show => self.show(&*capability()?, id).await,
             Route::Status => self.status(&*capability()?).await,
@@ -155,7 +140,8 @@ impl Api {
             },
             Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
             Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
-        }
+        };
+        answer.map_err(|problem| self.or_global(id, problem))
     }
 
     async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
@@ -235,7 +221,10 @@ impl Api {
 
     async fn decide(&self, command: &Command) -> Result<(), Problem> {
         let answer: Option<Result<(), Refusal>> = decode(&self.ask(CLUSTER, Some(encode(command))).await?);
-        Ok(answer.unwrap_or(Err(Refusal::Malformed))?)
+        answer.unwrap_or(Err(Refusal::Malformed)).map_err(|refusal| match refusal {
+            Refusal::BadTarget(..) => Problem::conflict("refused", self.with_regions(&refusal.to_string())),
+            _ => refusal.into(),
+        })
     }
 }
 
