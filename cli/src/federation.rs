@@ -185,7 +185,11 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
     read.map_err(|error| Failure::reading(path, &error))?;
-    let mut scenario = Scenario::read(&text).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
+    let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
+    if scenario::ShardScenario::is_meant(&text) {
+        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?, run);
+    }
+    let mut scenario = Scenario::read(&text).map_err(wrong)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
     scenario.without.extend(run.without.iter().filter_map(Switch::of_agents));
     let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));

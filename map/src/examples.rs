@@ -1,6 +1,7 @@
 //! Which scenarios come with the page?
 
 use quorumscope_federation::rules::Rule;
+use quorumscope_federation::shard;
 use quorumscope_federation::sim::named;
 
 /// The name in a link, and the scenario, of each lesson.
@@ -10,6 +11,9 @@ pub const LESSONS: [(&str, &str); 4] = [
     ("split-region", include_str!("../lessons/split-region.toml")),
     ("bad-update", include_str!("../lessons/bad-update.toml")),
 ];
+
+/// Three groups of sharded keys, without any step.
+pub const SHARDS: &str = "name = \"Keys in many groups\"\nseed = 1\n\n[shards]\ngroups = 3\n";
 
 /// A cluster of this size without any step. A quarter of its nodes are edge nodes.
 #[must_use]
@@ -42,5 +46,6 @@ pub fn rules() -> impl Iterator<Item = &'static Rule> {
 /// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.
 #[must_use]
 pub fn witness(rule: &str) -> String {
-    format!("name = \"Without {rule}\"\nscript = \"{rule}\"\nwithout = [\"{rule}\"]\nuntil = \"105s\"\n")
+    let table = if shard::Rule::ALL.iter().any(|it| it.name() == rule) { "[shards]" } else { "until = \"105s\"" };
+    format!("name = \"Without {rule}\"\nwithout = [\"{rule}\"]\n{table}\nscript = \"{rule}\"\n")
 }

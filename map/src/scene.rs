@@ -15,22 +15,24 @@ use crate::history::{Entry, History, Procedure};
 use crate::millis;
 
 /// What does not change during a run.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Setup<'a> {
-    name: &'a str,
-    about: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) about: &'a str,
     /// As text, because JavaScript's numbers have 53 bits.
-    seed: String,
+    pub(crate) seed: String,
     /// The time at which the page begins to show the run.
     pub start: u32,
-    regions: Vec<Vec<u32>>,
-    without: Vec<&'static str>,
-    expectations: Vec<String>,
-    questions: Vec<Question<'a>>,
+    /// Whether its frames are those of [`crate::shards`].
+    pub(crate) shards: bool,
+    pub(crate) regions: Vec<Vec<u32>>,
+    pub(crate) without: Vec<&'static str>,
+    pub(crate) expectations: Vec<String>,
+    pub(crate) questions: Vec<Question<'a>>,
 }
 
 #[derive(Debug, Serialize)]
-struct Question<'a> {
+pub(crate) struct Question<'a> {
     at: u32,
     /// The last time at which a choice can come true.
     by: u32,
@@ -130,6 +132,7 @@ impl<'a> Setup<'a> {
             about: &scenario.about,
             seed: scenario.script.seed.to_string(),
             start: start(scenario),
+            shards: false,
             regions: scenario.regions.iter().map(numbers).collect(),
             without: scenario.without.iter().map(|rule| rule.name()).collect(),
             expectations: scenario.expectations.iter().map(ToString::to_string).collect(),

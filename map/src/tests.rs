@@ -1,9 +1,11 @@
 //! The lessons' answers, and what the page says about moves and recoveries.
 
+use quorumscope_federation::shard;
 use quorumscope_federation::sim::{Options, named};
 
 use super::*;
 use crate::history::Procedure;
+use crate::shards::Shards;
 
 fn map(text: &str) -> Map {
     Map::new(text, Options::default().runtime).unwrap()
@@ -61,7 +63,7 @@ fn agents_outlast_their_hub() {
 #[test]
 fn a_pulled_plug_fills_the_gauge_and_the_recovery_explains_itself() {
     let mut map = started();
-    map.act("crash = 'n4'").unwrap();
+    map.act(&mut examples::sandbox(12), "crash = 'n4'").unwrap();
     map.run_until(map.now() + 800);
     let phi = |map: &mut Map, node: usize| map.frame().nodes[node - 1].phi.unwrap().1;
     assert!(phi(&mut map, 4) >= 80 && phi(&mut map, 5) == 0);
@@ -82,7 +84,7 @@ fn a_pulled_plug_fills_the_gauge_and_the_recovery_explains_itself() {
 fn a_move_shows_six_steps_and_a_live_one_quiesces_third() {
     for (mode, order) in [("live", "serialize transfer quiesce"), ("stop-start", "quiesce serialize transfer")] {
         let mut map = started();
-        map.act(&format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
+        map.act(&mut examples::sandbox(12), &format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
         map.run_until(map.now() + 600);
         let (moved, reached) = procedure(&map, 1, mode);
         assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
@@ -104,13 +106,13 @@ fn a_move_that_nobody_asked_for_names_its_cause() {
 
 #[test]
 fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
-    let mut first = started();
-    for step in ["cut = 'z2'", "start = {}", "heal = true"] {
-        first.act(step).unwrap();
+    let (mut first, mut text) = (started(), examples::sandbox(12));
+    for step in ["cut = 'z2'", "start = {}", "join = 'valid'", "crash = 'z3'", "heal = true"] {
+        first.act(&mut text, step).unwrap();
         first.step(first.now() + 1_000);
     }
-    assert!(first.act("crash = 'n13'").is_err());
-    let mut second = map(first.text());
+    assert!(first.act(&mut text, "crash = 'n14'").is_err());
+    let mut second = map(&text);
     second.run_until(first.now());
     assert_eq!(second.history.take_log(), first.history.take_log());
     assert_eq!(second.player.report(), first.player.report());
@@ -122,6 +124,45 @@ fn each_witness_breaks_its_invariant_on_the_map() {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
         assert_eq!(map.player.live().violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");
+    }
+}
+
+#[test]
+fn a_range_is_frozen_and_arrives_while_its_driver_dies_and_the_text_restores_the_run() {
+    let (mut run, mut text) = (Shards::new(examples::SHARDS).unwrap(), examples::SHARDS.to_owned());
+    run.run_until(3_000);
+    for step in ["split = 10000", "move = 10000\nto = 'g3'"] {
+        run.act(&mut text, step).unwrap();
+        run.run_until(run.now() + 50);
+    }
+    let mut log = Vec::new();
+    let mut watch = |run: &mut Shards, holds: &dyn Fn(&shards::Frame) -> bool| loop {
+        assert!(run.now() < 20_000 && !run.is_over());
+        run.tick();
+        let frame = run.frame();
+        log.extend(frame.log.clone());
+        if holds(&frame) {
+            return frame;
+        }
+    };
+    let frame = watch(&mut run, &|frame| frame.groups[0].parts.contains(&([10_000, 21_845], "frozen")));
+    assert!(frame.groups[2].parts.contains(&([10_000, 21_845], "arriving")));
+    run.act(&mut text, &format!("crash = 'n{}'", frame.moving.unwrap().driver)).unwrap();
+    let frame = watch(&mut run, &|frame| frame.moving.as_ref().is_some_and(|it| it.outcome == Some("done")));
+    assert_eq!((frame.ranges[1].1.as_str(), frame.up.iter().filter(|up| **up).count()), ("g3", 2));
+    assert_eq!(frame.groups[0].parts, [([0, 10_000], "served")]);
+
+    let mut again = Shards::new(&text).unwrap();
+    again.run_until(run.now());
+    assert_eq!(again.frame().log, log);
+}
+
+#[test]
+fn each_witness_of_the_shards_breaks_its_invariant_on_the_map() {
+    for rule in shard::Rule::ALL {
+        let mut run = Shards::new(&examples::witness(rule.name())).unwrap();
+        run.run_until(14_000);
+        assert_eq!(run.frame().violation.map(|it| it.0), Some(shard::sim::witness(*rule).1.to_string()));
     }
 }
 

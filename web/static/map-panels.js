@@ -1,5 +1,7 @@
 // The words of the map, and the panels that show them. Each function turns the state into markup.
 
+import { SHAPES } from "./map-node.js";
+
 class Markup extends String {}
 const ESCAPES = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
 
@@ -94,7 +96,13 @@ const TRIES = [
   "Select an agent to see why it runs where it does.",
 ];
 
-export function guide(state, rules) {
+export const WELCOME = html`<p>Each agent is a WebAssembly program that counts.
+  When its machine fails, it goes on elsewhere with the same count.</p>
+  <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
+  <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
+
+/** `greeting` is what a scenario without words of its own says. */
+export function guide(state, rules, greeting) {
   const { setup, frame } = state;
   const failure = frame.violation && html`<div class="why failure"><h2>This no longer holds</h2>
     <p>${sentence(frame.violation[0])}.</p><p class="cite">${frame.violation[1]}</p></div>`;
@@ -104,10 +112,7 @@ export function guide(state, rules) {
   const expectation = (text, at) =>
     html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
   const expectations = setup.expectations.length > 0 && html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
-  const welcome = !off && !expectations && !setup.about && html`<p>Each agent is a WebAssembly program that counts.
-    When its machine fails, it goes on elsewhere with the same count.</p>
-    <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
-    <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
+  const welcome = !off && !expectations && !setup.about && greeting;
   return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
     ${setup.questions.length > 0 ? question(state) : welcome}${expectations}`;
 }
@@ -130,27 +135,29 @@ function question({ setup: { questions }, frame, page, picks, altered, following
 
 // The inspector. Its facts change with each frame, so its controls are a part of their own.
 
-const values = (rows) => html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
-const button = (words, step, danger) => html`<button data-step="${step}" class="${danger && "danger"}">${words}</button>`;
+export const values = (rows) => html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+export const button = (words, step, danger) => html`<button data-step="${step}" class="${danger && "danger"}">${words}</button>`;
 
 /** Returns the facts, the actions and the reasons of the selection. */
-export function inspector(state, shapes) {
+export function inspector(state) {
   const [kind, id] = [state.selected?.[0], Number(state.selected?.slice(1))];
   const agent = kind === "a" && state.frame.agents.find((it) => it.id === id);
   if (agent) return inspectAgent(state, agent);
   if (kind === "n" && state.frame.nodes[id - 1]) return inspectNode(state, id);
   if (kind === "z" || kind === "r") return inspectArea(state, kind === "z" ? [id] : state.setup.regions[id - 1]);
-  return [key(shapes), "", ""];
+  return [KEY, "", ""];
 }
 
-function key(shapes) {
-  const shape = (kind, more = "") => html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${shapes[kind]}"/>${more}</svg>`;
+const KEY = key();
+
+function key() {
+  const shape = (kind, more = "") => html`<svg viewBox="-50 -50 100 100" aria-hidden="true"><path d="${SHAPES[kind]}"/>${more}</svg>`;
   const chip = (role) => html`<span class="agent" data-role="${role}" data-hue="1"><b>a1</b></span>`;
   const rows = [
     [shape("voter"), "A voter keeps the two logs: cluster and data. The crown leads the cluster."],
     [shape("observer"), "An observer has no vote and hosts agents."],
     [shape("edge"), "An edge node hosts agents near the clients."],
-    [shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${shapes.observer}"/>`), "φ fills while a node is silent. Lines show who probes whom."],
+    [shape("observer", html`<path class="gauge" pathLength="8" stroke-dasharray="5 8" d="${SHAPES.observer}"/>`), "φ fills while a node is silent. Lines show who probes whom."],
     [chip("holder"), "An agent, with its count."],
     [chip("standby"), "A standby, ready to take over."],
   ];
@@ -172,6 +179,8 @@ function inspectNode({ frame, layout }, id) {
     power !== "off" && [1, 5].map((length) => button(`Pause ${length} s`, `pause = "n${id}"\nfor = "${length}s"`)),
     !["quarantined", "left"].includes(status) && button("Quarantine", `quarantine = "n${id}"`),
     status === "up" && kind !== "voter" && button("Take it out", `leave = "n${id}"`),
+    status === "up" && kind !== "voter" && button("Give it a vote", `promote = "n${id}"`),
+    kind === "voter" && [button("Take its vote", `demote = "n${id}"`), button("Lose its disk", `lose-disk = "n${id}"`, true)],
   ];
   return [html`<h2 class="name">n${id} <small>${kind} in z${zone}</small></h2>${facts}`, html`<div class="actions">${actions}</div>`, ""];
 }

@@ -22,16 +22,12 @@ const CALLS = {
     run = next;
     return run.setup();
   },
-  /** Returns the longer scenario. */
-  act(step) {
-    run.act(step);
-    return run.text();
-  },
+  act: (step) => run.act(step),
   step: (end) => run.step(end),
   /** Simulates towards a time, for about `budget` ms of real time. */
   runUntil(end, budget) {
     const deadline = performance.now() + budget;
-    while (run.now() + 1 <= end && run.runUntil(run.now() + 1) && performance.now() < deadline);
+    while (run.tick(end) && performance.now() < deadline);
   },
 };
 

@@ -1,9 +1,9 @@
 // Runs map.html: the state, the clock and the input. The engine runs in map-worker.js.
 
 import { readLink, writeLink } from "./map-link.js";
-import { SHAPES } from "./map-node.js";
 import * as panels from "./map-panels.js";
 import { Picture } from "./map-picture.js";
+import * as shards from "./map-shards.js";
 
 const SIZES = [6, 12, 24, 48, 100, 200];
 /** The speed while a move or a recovery takes its quick steps. */
@@ -24,7 +24,10 @@ const $ = (id) => document.getElementById(id);
 const titleOf = (lesson) => /^name = "(.*)"/.exec(lesson)[1];
 const { html } = panels;
 const picture = new Picture($("picture"));
-let lessons, rules, maxBytes;
+/** The scenarios and the rules by their names, the names of the rules for agents and for shards, and the longest file. */
+let scenarios, rules, ruleNames, maxBytes;
+/** The words and the panels of this kind of run. */
+const view = () => (state.setup.shards ? shards : panels);
 
 const state = {
   /** The scenario, with a step for each action. */
@@ -81,7 +84,7 @@ async function call(name, values = [], onResult = () => {}) {
 function take(frame, why) {
   const before = state.frame;
   Object.assign(state, { frame, why, layout: frame.layout ?? state.layout });
-  const answered = before?.answers[state.page] === null && frame.answers[state.page] !== null;
+  const answered = before?.answers?.[state.page] === null && frame.answers[state.page] !== null;
   if (answered && state.goal === null) state.playing = false;
   hasOutcome ||= answered || (frame.violation && !before?.violation);
   takeLog(frame.log);
@@ -95,15 +98,17 @@ async function load(text, { at = 0, playing = false, keep = false, refusal = "" 
     const setup = JSON.parse(json);
     const goal = Math.max(at, setup.start);
     const picks = setup.questions.filter((it) => it.at < goal).map((_, index) => (keep ? state.picks[index] : null) ?? -1);
+    if (setup.shards !== state.setup?.shards) showView(setup.shards);
     Object.assign(state, { text, setup, goal, playing, picks, frame: null, page: Math.max(0, picks.length - 1) });
     if (!keep) Object.assign(state, { selected: null, undo: [] });
     backlog = [];
     $("entries").replaceChildren();
     $("marks").replaceChildren();
     $("seed").value = setup.seed;
-    const [name, original] = [...lessons].find(([, lesson]) => titleOf(lesson) === setup.name) ?? ["", text];
+    const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [setup.shards ? "shards" : "", text];
     $("scenario").value = name;
-    state.following = [...lessons.values()][[...lessons.keys()].indexOf(name) + 1];
+    const lessons = [...scenarios.keys()].filter((it) => it !== "shards");
+    state.following = scenarios.get(lessons[lessons.indexOf(name) + 1]);
     state.altered = text !== original || state.undo.length > 0;
     tell(null);
   };
@@ -131,7 +136,7 @@ async function act(step) {
   const { over, time, leaders } = state.frame;
   if (over) return tell("this run is over: undo an action, or go back in time");
   await call("act", [step], (text) => {
-    const unheard = /^(move|quarantine)/.test(step) && leaders[0] === null;
+    const unheard = /^(move|quarantine|end|leave|promote|demote)/.test(step) && leaders?.[0] === null;
     tell(unheard ? "the cluster has no leader, so nobody takes this command" : null);
     state.undo.push({ text: state.text, at: time });
     Object.assign(state, { text, altered: true });
@@ -159,7 +164,7 @@ function pass() {
 
 /** Puts the run into the address. */
 async function remember() {
-  const lesson = [...lessons].find(([, it]) => it === state.text)?.[0];
+  const lesson = [...scenarios].find(([, it]) => it === state.text)?.[0];
   history.replaceState(null, "", lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.goal ?? state.frame.time));
 }
 
@@ -167,7 +172,7 @@ async function follow(fragment) {
   let refusal = null;
   if (fragment.length > 1) {
     try {
-      const { text, at } = await readLink(fragment, lessons, maxBytes);
+      const { text, at } = await readLink(fragment, scenarios, maxBytes);
       await load(text, { at });
       return showTab("guide");
     } catch (error) {
@@ -244,6 +249,7 @@ async function advance() {
 
 function drawPicture() {
   const { frame, layout, setup } = state;
+  if (setup.shards) return [write($("ranges"), shards.head(state)), write($("lanes"), shards.lanes(state))];
   const isOther = layout.sites.length !== picture.layout?.sites.length || setup !== drawnSetup;
   if (layout !== picture.layout) picture.layOut(layout, setup.regions);
   picture.draw(frame, state.selected, state.playing);
@@ -253,12 +259,12 @@ function drawPicture() {
   [$("size").value, $("topology").value, drawnSetup] = [layout.sites.length, layout.topology, setup];
 }
 
-const drawProcedure = () => write($("procedure"), panels.procedure(state));
+const drawProcedure = () => write($("procedure"), view().procedure(state));
 
 function drawPanels() {
   write($("invariants"), panels.invariants(state.frame));
-  write($("lesson"), panels.guide(state, rules));
-  panels.inspector(state, SHAPES).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
+  write($("lesson"), panels.guide(state, rules, view().WELCOME));
+  view().inspector(state).forEach((part, index) => write($(["facts", "actions", "reasons"][index]), part));
   if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
 }
 
@@ -266,7 +272,7 @@ function drawPanels() {
 const TURNS = [drawPicture, drawLog, drawPicture, drawProcedure, drawPicture, drawLog, drawPicture, drawPanels];
 
 function draw(slow) {
-  const takesTurns = state.playing && state.goal === null && picture.plan?.roomy === false && !hasOutcome;
+  const takesTurns = state.playing && state.goal === null && !state.setup.shards && picture.plan?.roomy === false && !hasOutcome;
   if (takesTurns) TURNS[turn](TURN_ENTRIES);
   else new Set(TURNS).forEach((drawPart) => drawPart(MAX_ENTRIES));
   turn = takesTurns ? (turn + 1) % TURNS.length : 0;
@@ -316,6 +322,13 @@ function drawTransport({ time, end, over }, slow) {
 
 // Input
 
+function showView(hasShards) {
+  $("map").dataset.view = hasShards ? "shards" : "agents";
+  const option = (name) => html`<option ${name === "fence-records" && "selected"}>${name}</option>`;
+  write($("rule"), html`${ruleNames[Number(hasShards)].map(option)}`);
+  FIELDS.rule($("rule"));
+}
+
 function showTab(tab) {
   $("map").dataset.tab = tab;
   for (const button of $("tabs").children) button.setAttribute("aria-pressed", button.dataset.tab === tab);
@@ -363,6 +376,7 @@ const COMMANDS = {
   witness: async () => begin(await call("witness", [$("rule").value])),
   without: () => change("without", JSON.stringify([...new Set([...state.setup.without, $("rule").value])])),
   allRules: () => change("without", null),
+  join: () => act(`join = "${$("invitation").value}"`),
   open: () => $("file").click(),
   save() {
     const href = URL.createObjectURL(new Blob([state.text], { type: "application/toml" }));
@@ -383,7 +397,7 @@ const COMMANDS = {
 
 /** What a changed field does, by its id. */
 const FIELDS = {
-  scenario: async ({ value }) => begin(lessons.get(value) ?? (await sandbox())),
+  scenario: async ({ value }) => begin(scenarios.get(value) ?? (await sandbox())),
   size: async ({ value }) => begin(await sandbox(Number(value))),
   topology({ value }) {
     $("topology").value = state.layout.topology;
@@ -421,7 +435,7 @@ function onKey(event) {
   const { key, target } = event;
   if (event.ctrlKey || event.metaKey || event.altKey) return;
   if (key === "Escape") {
-    picture.element(state.selected)?.focus();
+    $(state.setup.shards ? "ranges" : "picture").querySelector(`[data-pick="${state.selected}"]:not(.spare-copy)`)?.focus();
     select(null);
     tell(null);
   } else if (key in ARROWS && target.matches(".site")) picture.walk(target, ARROWS[key]);
@@ -473,12 +487,11 @@ function stored(use) {
 
 async function start() {
   const module = await WebAssembly.compileStreaming(fetch("map_engine_bg.wasm"));
-  const [named, sentences, bytes] = JSON.parse(await call("start", [module]));
-  [lessons, rules, maxBytes] = [new Map(named), new Map(sentences), bytes];
+  const [lessons, sharded, lists, bytes] = JSON.parse(await call("start", [module]));
+  [scenarios, rules, maxBytes] = [new Map([...lessons, ["shards", sharded]]), new Map(lists.flat()), bytes];
+  ruleNames = lists.map((list) => list.map(([name]) => name));
   const lesson = ([name, text], index) => html`<option value="${name}">${index + 1}. ${titleOf(text)}</option>`;
-  write($("scenario"), html`<option value="">Free play</option>${named.map(lesson)}`);
-  write($("rule"), html`${sentences.map(([name]) => html`<option ${name === "fence-records" && "selected"}>${name}</option>`)}`);
-  FIELDS.rule($("rule"));
+  write($("scenario"), html`<option value="">Free play: agents</option><option value="shards">Free play: shards</option>${lessons.map(lesson)}`);
   await follow(location.hash);
   $("not-started").remove();
   $("map").hidden = false;
@@ -490,7 +503,7 @@ async function start() {
   on("pointerdown", onPointerDown);
   on("change", onChange);
   on("hashchange", () => enqueue(() => follow(location.hash)));
-  new ResizeObserver(() => (picture.layOut(state.layout, state.setup.regions), picture.draw(state.frame, state.selected))).observe($("picture"));
+  new ResizeObserver(() => state.setup.shards || (picture.layOut(state.layout, state.setup.regions), drawPicture())).observe($("picture"));
   redraw();
 }
 

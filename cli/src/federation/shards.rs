@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use quorumscope_federation::rules::{NotARule, Rule};
+use quorumscope_federation::scenario::ShardScenario;
 use quorumscope_federation::shard::{self, sim};
 
 use super::{Explore, Run};
@@ -48,6 +49,12 @@ pub fn script(run: &Run) -> Option<sim::Script> {
     let seed = run.seed.unwrap_or(1);
     let script = run.script.as_deref().map_or_else(|| run.shards.then(|| sim::heavy(seed)), sim::named)?;
     Some(without(sim::Script { seed, ..script }, &run.without))
+}
+
+pub fn tell_file(ShardScenario { mut script, without, .. }: ShardScenario, run: &Run) -> Result<ExitCode, Failure> {
+    script.seed = run.seed.unwrap_or(script.seed);
+    script.settings.off = run.without.iter().filter_map(Switch::of_shards).chain(without).collect();
+    tell(script, false)
 }
 
 pub fn tell(script: sim::Script, shrink: bool) -> Result<ExitCode, Failure> {

@@ -60,6 +60,11 @@ pub(super) struct Step {
     pub end: Option<Word>,
     pub quarantine: Option<Word>,
     pub leave: Option<Word>,
+    pub join: Option<Word>,
+    pub promote: Option<Word>,
+    pub demote: Option<Word>,
+    #[serde(rename = "lose-disk")]
+    pub lose_disk: Option<Word>,
 }
 
 #[derive(Deserialize)]

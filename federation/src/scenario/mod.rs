@@ -4,6 +4,7 @@
 
 mod file;
 mod read;
+mod shards;
 #[cfg(test)]
 mod tests;
 
@@ -12,6 +13,8 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Span, Time};
 use serde::{Deserialize, Serialize};
+
+pub use shards::ShardScenario;
 
 use crate::agent::Runtime;
 use crate::cluster::{Agent, Cluster, Health};

@@ -3,13 +3,14 @@
 use core::ops::RangeInclusive;
 
 use quorumscope_core::types::{NodeId, Span, Time};
+use serde::de::DeserializeOwned;
 use toml::Spanned;
 
 use super::file::{self, File, Word};
 use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Question, Scenario, ScenarioError, TICK};
 use crate::cluster::{Mode, Spec};
 use crate::node::Step;
-use crate::sim::script::{Action, FOREVER, When, Zones};
+use crate::sim::script::{Action, FOREVER, Invitation, When, Zones};
 use crate::sim::{Script, named};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, Kind, Zone};
@@ -26,14 +27,21 @@ const AFTERMATH: Span = Span::from_secs(10);
 const TOPOLOGIES: [(&str, Topology); 3] =
     [("mesh", Topology::Mesh), ("hub-and-spoke", Topology::HubAndSpoke), ("gossip", Topology::Gossip)];
 const KINDS: [(&str, Kind); 2] = [("observer", Kind::Observer), ("edge", Kind::Edge)];
+const INVITATIONS: [(&str, Invitation); 5] = [
+    ("valid", Invitation::Valid),
+    ("stolen", Invitation::Stolen),
+    ("expired", Invitation::Expired),
+    ("forged", Invitation::Forged),
+    ("foreign", Invitation::Foreign),
+];
 const MODES: [(&str, Mode); 2] = [("live", Mode::Live), ("stop-start", Mode::StopStart)];
 
 /// An error at a byte of the text.
-struct Wrong(usize, String);
+pub(super) struct Wrong(usize, String);
 
-type Read<T> = Result<T, Wrong>;
+pub(super) type Read<T> = Result<T, Wrong>;
 
-fn wrong<T>(at: &Spanned<T>, message: impl Into<String>) -> Wrong {
+pub(super) fn wrong<T>(at: &Spanned<T>, message: impl Into<String>) -> Wrong {
     Wrong(at.span().start, message.into())
 }
 
@@ -43,17 +51,22 @@ impl Scenario {
     /// # Errors
     /// The first thing that is wrong with it.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        parse(text).and_then(|file| scenario(&file)).map_err(|Wrong(at, message)| {
-            let before = text.get(..at).unwrap_or_default();
-            let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
-            ScenarioError { line: before.matches('\n').count() + 1, column, message }
-        })
+        parse(text).and_then(|file| scenario(&file)).map_err(|error| located(text, error))
     }
 }
 
-fn parse(text: &str) -> Read<File> {
+pub(super) fn located(text: &str, Wrong(at, message): Wrong) -> ScenarioError {
+    let before = text.get(..at).unwrap_or_default();
+    let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+    ScenarioError { line: before.matches('\n').count() + 1, column, message }
+}
+
+pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Read<T> {
     if text.len() > MAX_BYTES {
         return Err(Wrong(0, format!("a scenario has at most {MAX_BYTES} bytes")));
+    }
+    if text.trim().is_empty() {
+        return Err(Wrong(0, "the file is empty: begin with a line such as nodes = 9".into()));
     }
     toml::from_str(text).map_err(|error| Wrong(error.span().map_or(0, |span| span.start), error.message().into()))
 }
@@ -88,6 +101,12 @@ fn scenario(file: &File) -> Read<Scenario> {
     for step in &file.step {
         let when = when(step.get_ref())?;
         script.steps.extend(names.actions(step)?.into_iter().map(|action| (when, action)));
+        if step.get_ref().join.is_some() {
+            names.zones.extend(names.zones.last().copied());
+            if names.zones.len() > MAX_NODES as usize {
+                return Err(wrong(step, format!("a scenario has at most {MAX_NODES} nodes")));
+            }
+        }
         if script.steps.len() > MAX_STEPS {
             return Err(wrong(step, format!("the steps act on more than {MAX_STEPS} nodes in all: remove some")));
         }
@@ -143,7 +162,7 @@ fn cluster(file: &File) -> Read<Script> {
     })
 }
 
-fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> Read<u32> {
+pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> Read<u32> {
     match given {
         None => Ok(default),
         Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
@@ -151,13 +170,13 @@ fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>
     }
 }
 
-fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> Read<T> {
+pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> Read<T> {
     let found = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref());
     let names = || choices.iter().map(|(name, _)| name.as_ref()).collect::<Vec<_>>().join(", ");
     found.map(|(_, value)| *value).ok_or_else(|| wrong(word, format!("write one of: {}", names())))
 }
 
-fn time(word: &Word) -> Read<Time> {
+pub(super) fn time(word: &Word) -> Read<Time> {
     let text = word.get_ref();
     let count = |unit| text.strip_suffix(unit)?.parse::<u32>().ok().map(u64::from);
     let span = count("ms").map(Span::from_millis).or_else(|| count("s").map(Span::from_secs));
@@ -171,12 +190,12 @@ fn when(step: &file::Step) -> Read<When> {
     Ok(When::Step(one_of(during, &Step::ALL.map(|step| (step.to_string(), step)))?, Span(0), at))
 }
 
-fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<T>) -> Read<Option<T>> {
+pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<T>) -> Read<Option<T>> {
     word.as_ref().map(read).transpose()
 }
 
 /// The number in a name such as `n4`, if it is from 1 to `count`.
-fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
+pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
     word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
 }
 
@@ -277,6 +296,10 @@ impl Names {
             optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
             optional(&step.leave, |word| Ok(vec![Action::Leave(self.node(word)?)]))?,
             optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node(word)?)]))?,
+            optional(&step.join, |word| Ok(vec![Action::Join(one_of(word, &INVITATIONS)?)]))?,
+            optional(&step.promote, |word| Ok(vec![Action::Promote(self.node(word)?)]))?,
+            optional(&step.demote, |word| Ok(vec![Action::Demote(self.node(word)?)]))?,
+            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node(word)?)]))?,
         ];
         if let Some(lasts) = step.lasts.as_ref().filter(|_| step.crash.is_none() && step.pause.is_none()) {
             return Err(wrong(lasts, "only `crash` and `pause` have a length: remove `for`"));
@@ -284,7 +307,11 @@ impl Names {
         let mut given = given.into_iter().flatten();
         let actions = given.next().filter(|_| given.next().is_none());
         actions.ok_or_else(|| {
-            wrong(table, "a step has one of: crash, restart, pause, cut, heal, move, start, end, leave, quarantine")
+            let faults = "crash, restart, pause, lose-disk, cut, heal";
+            wrong(
+                table,
+                format!("a step has one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"),
+            )
         })
     }
 

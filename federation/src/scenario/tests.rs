@@ -47,6 +47,50 @@ fn each_kind_of_step_has_its_effect() {
 }
 
 #[test]
+fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
+    let player = played(
+        r#"
+        nodes = 4
+        until = "1s"
+        agent = [{}]
+        step = [
+            { at = "2s", join = "stolen" },
+            { at = "2s", join = "expired" },
+            { at = "2s", join = "forged" },
+            { at = "2s", join = "foreign" },
+            { at = "2s", join = "valid" },
+            { at = "3s", lose-disk = "n2" },
+            { at = "4s", promote = "n9" },
+            { at = "5s", demote = "n2" },
+            { at = "6s", crash = "n1" },
+        ]
+        expect = [{ at = "9s", node = "n9", is = "up", agent = "a1", writes = "answered" }]"#,
+    );
+    assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live().violation().is_none());
+    let lines: String = player.live().lines().iter().map(|(_, line)| format!("{line}\n")).collect();
+    for (node, why) in [(5, "token's secret"), (6, "has expired"), (7, "no member"), (8, "another cluster")] {
+        assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(why)), "{lines}");
+    }
+}
+
+#[test]
+fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
+    let cases = [
+        ("groups = 7", "line 2, column 10: write a number from 2 to 6"),
+        ("groups = 2\nscript = 'range-moves'", "line 2, column 10: `script` brings its own groups"),
+        ("[[agent]]", "line 2, column 3: unknown field `agent`"),
+        ("[[step]]\nat = '1s'\nsplit = 65536", "line 4, column 9: write a number from 0 to 65535"),
+        ("[[step]]\nat = '1s'\nmove = 0\nto = 'g4'", "line 5, column 6: name a group from g1 to g3"),
+        ("[[step]]\nat = '1s'\nmove = 0", "line 2, column 1: a step has one of"),
+        ("[[step]]\nat = '1s'\ncut = 'n4'", "line 4, column 7: name a node from n1 to n3"),
+    ];
+    for (text, expected) in cases {
+        let error = ShardScenario::read(&format!("[shards]\n{text}")).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error} does not begin with {expected}");
+    }
+}
+
+#[test]
 fn an_expectation_is_not_met_outside_its_time() {
     let expect = |when| format!("[[expect]]\n{when}\nnode = 'n4'\nis = 'suspect'\n");
     let times = ["by = '2s'", "by = '4s'", "at = '4s'"].map(expect).concat();
@@ -82,6 +126,8 @@ fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
 fn each_error_names_its_position_and_what_to_write() {
     let cases = [
         ("nodes = ", "line 1, column 9: "),
+        ("\n", "line 1, column 1: the file is empty"),
+        ("nodes = 200\n[[step]]\nat = '1s'\njoin = 'valid'", "line 2, column 1: a scenario has at most 200 nodes"),
         ("\nnode = 9", "line 2, column 1: unknown field `node`"),
         ("nodes = 201", "line 1, column 9: write a number from 4 to 200"),
         ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh has at most 50"),

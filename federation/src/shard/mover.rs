@@ -34,6 +34,12 @@ impl Stage {
     /// All stages.
     pub const ALL: [Self; 7] =
         [Self::Expect, Self::Freeze, Self::Export, Self::Install, Self::Record, Self::Release, Self::Finish];
+
+    /// Its name in a scenario file.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        ["expect", "freeze", "export", "install", "record", "release", "finish"][self as usize]
+    }
 }
 
 /// Drives one move. Its caller repeats [`Mover::question`] until [`Mover::on_answer`] has an answer.

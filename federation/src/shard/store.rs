@@ -62,6 +62,11 @@ impl Store {
         self.edges.as_chunks().0.iter().map(|&[start, end]| Range { start, end })
     }
 
+    /// The range that it has frozen, and the range that it is receiving.
+    pub fn in_transit(&self) -> (Option<Range>, Option<Range>) {
+        (self.frozen(self.latest), if let Part::Receiving(range, _) = self.part { Some(range) } else { None })
+    }
+
     pub fn usage(&self) -> Usage {
         Usage { keys: self.keys.len() as u64, bytes: self.bytes }
     }

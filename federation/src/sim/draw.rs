@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::effects::DEVICE;
 use super::named::{self, SOURCE, TARGET, agent, room};
-use super::script::{Action, Disturbance, FOREVER, Nodes, Script, Traffic, When};
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Script, Traffic, When};
 use crate::cluster::{Mode, Spec};
 use crate::data::{MAILBOX_BYTES, MAX_SESSIONS};
 use crate::node::Step;
@@ -72,7 +72,7 @@ impl Dice {
             49..=50 => Action::Upgrade(node),
             // n1 issues the tokens.
             39 if node.0 > 1 => Action::Quarantine(node),
-            _ => Action::Join { stolen: self.one_in(4) },
+            _ => Action::Join(if self.one_in(4) { Invitation::Stolen } else { Invitation::Valid }),
         }
     }
 }
@@ -200,7 +200,7 @@ pub fn regions(seed: u64) -> Script {
             Action::Abort(agent) => Action::Abort(global(agent)),
             Action::End(agent) => Action::End(global(agent)),
             // A new gateway would have no region. And one voter that is up must remain for the chores.
-            Action::Join { .. } | Action::Quarantine(NodeId(..=3)) => return None,
+            Action::Join(_) | Action::Quarantine(NodeId(..=3)) => return None,
             action => action,
         };
         Some((When::At(Time(0) + dice.millis(2_000, 14_000)), action))

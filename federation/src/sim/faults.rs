@@ -1,11 +1,11 @@
 //! How does the world carry out a script's steps?
 
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
-use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span};
+use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span, Wall};
 
 use super::machine::{Machine, Packet};
 use super::named;
-use super::script::{Action, FOREVER, Nodes, Script, When};
+use super::script::{Action, FOREVER, Invitation, Nodes, Script, When};
 use super::tell::Line;
 use super::world::{Due, OUTSIDE, World};
 use crate::cluster::{Command, Spec};
@@ -92,7 +92,7 @@ impl World {
             | Action::Quarantine(_)
             | Action::End(_)
             | Action::Leave(_)
-            | Action::Join { .. } => Span(0),
+            | Action::Join(_) => Span(0),
         };
         self.calm = self.calm.max(now + if lasts == FOREVER { Span(0) } else { lasts });
         match action {
@@ -137,7 +137,7 @@ impl World {
             }
             Action::Abort(agent) => self.operate_on(agent, |epoch| Command::Abort(agent, epoch)),
             Action::Quarantine(node) => self.operate(&Command::Quarantine(node)),
-            Action::Join { stolen } => self.join(stolen),
+            Action::Join(invitation) => self.join(invitation),
             Action::End(agent) => self.operate(&Command::End(agent)),
             Action::Leave(node) => self.operate(&Command::Leave(node)),
             Action::Promote(node) => self.operate(&Command::Promote(node)),
@@ -187,17 +187,20 @@ impl World {
         }
     }
 
-    fn join(&mut self, stolen: bool) {
+    fn join(&mut self, invitation: Invitation) {
         let (node, issuer) = (NodeId(self.machines.len() as u32 + 1), NodeId(1));
         let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
-        let expires = first.now(self.now).wall + Span::from_secs(12 * 3_600);
-        let grant = Grant { cluster: self.genesis.id(), issuer, expires, permissions: Permissions::ALL };
+        let wall = first.now(self.now).wall;
+        let expires = if invitation == Invitation::Expired { Wall(0) } else { wall + Span::from_secs(12 * 3_600) };
+        let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
+        let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
         let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
-        let token = Token::issue(grant, &signer(issuer), secret);
-        let application = token.redeem(if stolen { [0; 32] } else { secret }, applicant(&self.script, node, *like));
-        self.add_machine(Some(Box::new(application)));
-        self.machine(node).into_iter().for_each(|machine| machine.gone = stolen);
-        self.observer.borrow_mut().checker.invited.extend((!stolen).then_some(node));
+        let token = Token::issue(grant, &signer(if invitation == Invitation::Forged { node } else { issuer }), secret);
+        let known = if invitation == Invitation::Stolen { [0; 32] } else { secret };
+        self.add_machine(Some(Box::new(token.redeem(known, applicant(&self.script, node, *like)))));
+        let is_valid = invitation == Invitation::Valid;
+        self.machine(node).into_iter().for_each(|machine| machine.gone = !is_valid);
+        self.observer.borrow_mut().checker.invited.extend(is_valid.then_some(node));
         self.calm = self.calm.max(self.now + Span::from_secs(2));
     }
 }

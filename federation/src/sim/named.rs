@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::check::{Invariant, PROGRAM};
 use super::effects::RELAY;
-use super::script::{Action, Disturbance, FOREVER, Nodes, Promise, Script, Traffic, When};
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Promise, Script, Traffic, When};
 use super::voters;
 use crate::cluster::{Mode, Spec};
 use crate::data::{MAILBOX_BYTES, MAX_SESSIONS};
@@ -114,7 +114,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         }
         Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
         Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
-        Rule::TokenProof => (with([at(2_000, Action::Join { stolen: true })]), Invariant::Invited),
+        Rule::TokenProof => (with([at(2_000, Action::Join(Invitation::Stolen))]), Invariant::Invited),
         Rule::DropLast => (end_during_start(), Invariant::Linearizable),
         Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
         Rule::DrainFirst => {

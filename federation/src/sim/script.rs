@@ -156,6 +156,21 @@ pub struct Disturbance {
     pub lasts: Span,
 }
 
+/// What a joining node brings. Only a valid invitation admits it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Invitation {
+    /// A token and its secret.
+    Valid,
+    /// It has only seen the token, and lacks the secret.
+    Stolen,
+    /// The token has expired.
+    Expired,
+    /// The node has signed the token itself.
+    Forged,
+    /// The token names another cluster.
+    Foreign,
+}
+
 /// A fault, or a command of the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -194,10 +209,7 @@ pub enum Action {
     /// The operator shuts a node out.
     Quarantine(NodeId),
     /// A new node asks to join with a token of n1.
-    Join {
-        /// Whether it has only seen the token, and lacks the secret.
-        stolen: bool,
-    },
+    Join(Invitation),
     /// The operator ends an agent.
     End(AgentId),
     /// The operator takes a node out.

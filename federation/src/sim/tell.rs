@@ -4,7 +4,7 @@ use core::fmt::{self, Display, Formatter};
 
 use quorumscope_core::types::{NodeId, Span};
 
-use super::script::{Action, Disturbance, FOREVER, Nodes, Traffic};
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Traffic};
 use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Mode, Refusal, Role, Vote};
 use crate::detector::{Cause, Verdict};
 use crate::join::Departure;
@@ -63,8 +63,13 @@ impl Display for Action {
             }
             Self::Abort(agent) => write!(f, "the operator aborts the move of {agent}"),
             Self::Quarantine(node) => write!(f, "the operator puts {node} in quarantine"),
-            Self::Join { stolen: false } => f.write_str("a new node asks to join"),
-            Self::Join { stolen: true } => f.write_str("a new node asks to join, with a token whose secret it lacks"),
+            Self::Join(invitation) => f.write_str(match invitation {
+                Invitation::Valid => "a new node asks to join",
+                Invitation::Stolen => "a new node asks to join, with a token whose secret it lacks",
+                Invitation::Expired => "a new node asks to join, with an old token",
+                Invitation::Forged => "a new node asks to join, with a token that it has signed itself",
+                Invitation::Foreign => "a new node asks to join, with a token of another cluster",
+            }),
             Self::End(agent) => write!(f, "the operator ends {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
             Self::Promote(node) => write!(f, "the operator promotes {node}"),

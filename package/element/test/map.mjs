@@ -113,6 +113,62 @@ inTab("a witness breaks its invariant, and its saved file passes with all rules"
   assert.match(await page.locator("#invariants").innerText(), /hold/);
 }, WIDE);
 
+inTab("an expired token is refused, and a node with a valid one joins and gets a vote", async (page) => {
+  await open(page);
+  await button(page, "Play").click();
+  await page.selectOption("#invitation", "expired");
+  await button(page, "Add a node").click();
+  await page.locator("#entries").getByText(/n13 is refused: the token has expired/).waitFor();
+  await page.selectOption("#invitation", "valid");
+  await button(page, "Add a node").click();
+  await page.getByRole("button", { name: /^Node n14 observer/ }).click();
+  await button(page, "Give it a vote").click();
+  await page.getByRole("button", { name: /^Node n14 voter/ }).waitFor();
+}, WIDE);
+
+inTab("the canvas shows a pulled plug, in the colours of each theme", async (page) => {
+  await open(page);
+  const centreOfN4 = () =>
+    page.evaluate(() => {
+      const canvas = document.querySelector("#picture canvas");
+      const [node, box] = [document.querySelector('[data-pick="n4"]'), canvas].map((it) => it.getBoundingClientRect());
+      const { data } = canvas.getContext("2d").getImageData(node.x + node.width / 2 - box.x, node.y + node.height / 2 - box.y, 1, 1);
+      const hex = [...data.slice(0, 3)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+      return [`#${hex}`, getComputedStyle(canvas).getPropertyValue("--bad")];
+    });
+  await page.locator('[data-pick="n4"]').click();
+  await button(page, "Pull the plug").click();
+  await button(page, "Restore power").waitFor();
+  const [dark, expected] = await centreOfN4();
+  assert.equal(dark, expected);
+  await page.evaluate(() => document.querySelector("#picture canvas").setAttribute("data-old", ""));
+  await button(page, "Switch the theme").click();
+  await page.locator("[data-old]").waitFor({ state: "detached" });
+  const [light, other] = await centreOfN4();
+  assert.ok(light === other && light !== dark);
+}, WIDE);
+
+inTab("the keyboard splits a range and moves it, and a witness of the shards breaks its invariant", async (page) => {
+  await open(page, "#lesson=shards");
+  await button(page, "g1 in the map: slots 0 to 21844").press("Enter");
+  await page.keyboard.press("Enter");
+  await button(page, "Play").click();
+  await button(page, "g1 in the map: slots 10922 to 21844").press("Enter");
+  await button(page, "Move to g3").press("Enter");
+  await page.locator("#procedure").getByText("g3 serves them").waitFor();
+  await button(page, "Pause").click();
+  await isPaused(page);
+  await button(page, "g3 in the map: slots 10922 to 21844").waitFor();
+  assert.match(await page.locator("#facts").innerText(), /served by\s+g3/);
+  assert.deepEqual(await axe(page), []);
+
+  await page.selectOption("#rule", "sessions-travel");
+  await button(page, "Run its witness").click();
+  await page.locator(".failure").getByText("A request runs at most once over all groups").waitFor();
+  await page.selectOption("#scenario", "");
+  await holder(page, "a1", 4).waitFor();
+}, WIDE);
+
 inTab("a bad link gets one error, and the map works", async (page) => {
   for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /cut short or damaged/], ["#lesson=<b>", /no such lesson/]]) {
     await open(page, fragment);

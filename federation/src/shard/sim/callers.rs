@@ -47,9 +47,16 @@ pub(super) struct Client {
     open: Option<(Request, Time)>,
 }
 
-impl World<'_> {
+impl Client {
+    /// When its open request began.
+    pub fn began(&self) -> Option<Time> {
+        self.open.as_ref().map(|(_, began)| *began)
+    }
+}
+
+impl World {
     pub fn add_clients(&mut self) {
-        for &(scope, reads_ppm) in &self.script.clients {
+        for (scope, reads_ppm) in self.script.clients.clone() {
             let (served, session, map, open) = (None, None, None, None);
             let (longest_wait, number) = (Span(0), RequestNumber(0));
             let client = Client { served, longest_wait, scope, reads_ppm, session, number, map, open };
@@ -76,9 +83,12 @@ impl World<'_> {
         let (group, question) = match &mut caller.job {
             Job::Client(client) => self.question_of(client),
             Job::Operator(command) => (GroupId::Global, Question::Command(command.clone())),
-            Job::Mover(_, mover) => {
+            Job::Mover(order, mover) => {
                 let Some((stage, group, question)) = mover.question(Mono(now.0)) else { return };
                 self.trigger(stage);
+                if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
+                    (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
+                }
                 (group, question)
             }
         };

@@ -4,14 +4,14 @@
 //! any group first applied them. As in [`crate::sim`], that order must agree with every answer and with real time.
 
 use core::fmt::Display;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{Digest, RequestNumber, Time};
 
 use super::{Coverage, Script};
-use crate::shard::{Answer, Command, Group, GroupId, Question, Session, Slot, Value, Verdict, Write, Written};
+use crate::shard::{Answer, Command, Group, GroupId, MoveId, Question, Session, Slot, Value, Verdict, Write, Written};
 use crate::types::decode;
 
 /// What every run must keep.
@@ -72,6 +72,8 @@ pub(super) struct Checker {
     pub broken: Option<(Invariant, String)>,
     pub coverage: Coverage,
     pub lines: Vec<(Time, String)>,
+    /// The moves whose target has installed the range.
+    pub installed: BTreeSet<MoveId>,
     now: Time,
     /// The latest state that any replica has reached, and the digest after each entry.
     groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
@@ -88,6 +90,10 @@ impl Checker {
     pub fn new(script: &Script) -> Self {
         let groups = script.groups.iter().map(|(id, _)| (*id, (Group::new(*id, script.settings), Vec::new())));
         Self { groups: groups.collect(), ..Self::default() }
+    }
+
+    pub fn group(&self, id: GroupId) -> Option<&Group> {
+        self.groups.get(&id).map(|(group, _)| group)
     }
 
     pub fn advance(&mut self, now: Time) {
@@ -242,6 +248,7 @@ impl Checker {
             (Command::Install(order, chunk), _) => {
                 self.coverage.chunks += 1;
                 self.coverage.moves_done += u64::from(chunk.next.is_none());
+                self.installed.extend(chunk.next.is_none().then_some(*order));
                 let end = if chunk.next.is_none() { ", and serves the range" } else { "" };
                 format!(
                     "takes a chunk of {order} (keys: {}, sessions: {}){end}",

@@ -5,6 +5,7 @@
 
 mod callers;
 mod check;
+mod live;
 mod scripts;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,8 @@ use core::fmt;
 use quorumscope_core::types::{NodeId, Span, Time};
 
 pub use check::Invariant;
+pub use live::{GroupState, Live, Progress};
+pub(crate) use scripts::small_chunks;
 pub use scripts::{EXAMPLE, heavy, named, witness};
 
 use super::{GroupId, Settings, Slot, Stage};
@@ -40,6 +43,14 @@ pub struct Script {
     pub clients: Vec<(Option<GroupId>, u32)>,
     /// Each action happens at its time, or earlier when a mover first reaches its stage.
     pub steps: Vec<(Time, Option<Stage>, Action)>,
+}
+
+impl Script {
+    /// The highest number of a node.
+    #[must_use]
+    pub fn nodes(&self) -> u32 {
+        self.groups.iter().flat_map(|(_, voters)| voters).map(|node| node.0).max().unwrap_or(0)
+    }
 }
 
 /// A fault, or a command of the operator.

@@ -73,7 +73,12 @@ pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
         (time(4_000), None, Action::Move(at, 2)),
         (time(6_000), Some(stage), Action::Crash(nodes, Span::from_millis(1_500))),
     ];
-    Script { settings: Settings { chunk_bytes: 200, ..Settings::new(2) }, steps, ..calm(seed, 2) }
+    Script { steps, ..small_chunks(seed, 2) }
+}
+
+/// A calm run in which a range travels in several chunks.
+pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
+    Script { settings: Settings { chunk_bytes: 200, ..Settings::new(shards) }, ..calm(seed, shards) }
 }
 
 /// Two to four shards on three to five nodes, with tight limits, and 12 to 24 faults and commands in ten seconds.

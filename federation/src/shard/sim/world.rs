@@ -21,7 +21,7 @@ use quorumscope_core::types::{ClientId, Digest, Mono, NodeId, Now, RequestNumber
 
 use super::callers::{Caller, Job};
 use super::check::{Checker, Invariant};
-use super::{Action, Report, Script};
+use super::{Action, Progress, Report, Script};
 use crate::shard::{Command, Group, GroupId, MoveId, Mover, Stage};
 use crate::sim::network::Network;
 use crate::sim::raft_settings;
@@ -48,7 +48,8 @@ pub(super) enum Due {
     Review,
 }
 
-/// The coming events, in the order of their times and then of their arrival.
+/// The coming events, in the order of their times and then of their arrival. Steps come before the other events of their
+/// time, so a step that is added during a run acts like one of the script.
 #[derive(Default)]
 pub(super) struct Queue {
     events: BTreeMap<(Time, u64), Due>,
@@ -58,7 +59,7 @@ pub(super) struct Queue {
 impl Queue {
     pub fn push(&mut self, time: Time, due: Due) {
         self.pushed += 1;
-        self.events.insert((time, self.pushed), due);
+        self.events.insert((time, (1 << 32) + self.pushed), due);
     }
 }
 
@@ -92,8 +93,8 @@ struct Replica {
     wake: Option<Time>,
 }
 
-pub(super) struct World<'a> {
-    pub script: &'a Script,
+pub(super) struct World {
+    pub script: Rc<Script>,
     pub now: Time,
     pub rng: Rng,
     pub queue: Queue,
@@ -102,20 +103,21 @@ pub(super) struct World<'a> {
     /// How many callers there have been.
     pub called: u64,
     replicas: BTreeMap<(NodeId, GroupId), Replica>,
-    up: BTreeSet<NodeId>,
+    pub up: BTreeSet<NodeId>,
     /// The steps that have not happened yet.
     steps: Vec<Option<(Option<Stage>, Action)>>,
     disturbances: Vec<(Disturbance, Time)>,
     /// The end of the last fault.
     calm: Time,
     /// The moves that have had a mover.
-    driven: BTreeSet<MoveId>,
+    pub driven: BTreeMap<MoveId, Progress>,
+    settled: bool,
 }
 
-impl<'a> World<'a> {
-    pub fn new(script: &'a Script) -> Self {
+impl World {
+    pub fn new(script: &Script) -> Self {
         let mut world = Self {
-            script,
+            script: Rc::new(script.clone()),
             now: Time(0),
             rng: Rng::new(script.seed, 1),
             queue: Queue::default(),
@@ -124,37 +126,53 @@ impl<'a> World<'a> {
             called: 0,
             replicas: BTreeMap::new(),
             up: BTreeSet::new(),
-            steps: script.steps.iter().map(|(_, stage, action)| Some((*stage, *action))).collect(),
+            steps: Vec::new(),
             disturbances: Vec::new(),
             calm: Time(0),
-            driven: BTreeSet::new(),
+            driven: BTreeMap::new(),
+            settled: false,
         };
         script.groups.iter().flat_map(|(_, voters)| voters).for_each(|node| world.start(*node));
-        script.steps.iter().enumerate().for_each(|(place, (time, ..))| world.queue.push(*time, Due::Step(place)));
+        script.steps.iter().for_each(|step| world.add_step(*step));
         world.add_clients();
         world.queue.push(Time(0), Due::Review);
         world
     }
 
-    pub fn run(mut self) -> Report {
-        while self.checker.borrow().broken.is_none()
-            && let Some(((time, _), due)) = self.queue.events.pop_first()
-        {
-            self.now = time;
-            self.checker.borrow_mut().advance(time);
-            match due {
-                Due::Input(node, group, input) => self.step(node, group, Some(input)),
-                Due::Wake(node, group) => self.step(node, group, None),
-                Due::Answer(caller, number, outcome) => self.on_outcome(caller, number, outcome),
-                Due::Timer(caller) => self.on_timer(caller),
-                Due::Start(node) => self.start(node),
-                Due::Step(place) => self.on_step(place),
-                Due::Review if self.has_settled() => break,
-                Due::Review => {
-                    self.start_movers();
-                    self.queue.push(time + REVIEW, Due::Review);
-                }
+    pub fn add_step(&mut self, (time, stage, action): (Time, Option<Stage>, Action)) {
+        self.queue.events.insert((time.max(self.now), self.steps.len() as u64), Due::Step(self.steps.len()));
+        self.steps.push(Some((stage, action)));
+    }
+
+    /// The time of the next event. A violation ends the run.
+    pub fn next_time(&self) -> Option<Time> {
+        let next = self.queue.events.first_key_value().filter(|_| self.checker.borrow().broken.is_none());
+        next.map(|((time, _), _)| *time)
+    }
+
+    /// Handles the next event.
+    pub fn advance(&mut self) {
+        let Some(((time, _), due)) = self.queue.events.pop_first() else { return };
+        self.now = time;
+        self.checker.borrow_mut().advance(time);
+        match due {
+            Due::Input(node, group, input) => self.step(node, group, Some(input)),
+            Due::Wake(node, group) => self.step(node, group, None),
+            Due::Answer(caller, number, outcome) => self.on_outcome(caller, number, outcome),
+            Due::Timer(caller) => self.on_timer(caller),
+            Due::Start(node) => self.start(node),
+            Due::Step(place) => self.on_step(place),
+            Due::Review => {
+                self.settled = self.has_settled();
+                self.start_movers();
+                self.queue.push(time + REVIEW, Due::Review);
             }
+        }
+    }
+
+    pub fn run(mut self) -> Report {
+        while !self.settled && self.next_time().is_some() {
+            self.advance();
         }
         let waits = self.clients().map(|client| client.longest_wait).collect();
         let checker = &mut *self.checker.borrow_mut();
@@ -162,8 +180,18 @@ impl<'a> World<'a> {
         Report { violation: checker.broken.take(), ended: self.now, coverage: checker.coverage, waits, lines }
     }
 
-    pub fn voters(&self, group: GroupId) -> &'a [NodeId] {
+    pub fn voters(&self, group: GroupId) -> &[NodeId] {
         self.script.groups.iter().find(|(id, _)| *id == group).map_or(&[], |(_, voters)| voters)
+    }
+
+    /// The node that leads a group in the highest term.
+    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
+        let running =
+            self.up.iter().filter_map(|node| Some((self.replicas.get(&(*node, group))?.executor.protocol(), *node)));
+        running
+            .filter(|(raft, _)| raft.role() == Role::Leader)
+            .max_by_key(|(raft, _)| raft.current_term())
+            .map(|(_, node)| node)
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, due: Due) {
@@ -197,7 +225,7 @@ impl<'a> World<'a> {
         if !self.up.insert(node) {
             return;
         }
-        let script = self.script;
+        let script = self.script.clone();
         for (cluster, (group, voters)) in (1..).zip(&script.groups).filter(|(_, (_, voters))| voters.contains(&node)) {
             let formatted = || DiskImage::formatted(cluster, node, Membership::of(voters.clone()));
             let mut store =
@@ -273,7 +301,7 @@ impl<'a> World<'a> {
 
     /// A mover goes on after its node has lost the lead, so several may drive one move.
     fn start_movers(&mut self) {
-        for &node in self.voters(GroupId::Global) {
+        for node in self.voters(GroupId::Global).to_vec() {
             let Some(Replica { executor, .. }) = self.replicas.get(&(node, GroupId::Global)) else { continue };
             let leads = self.up.contains(&node) && executor.protocol().role() == Role::Leader;
             let moves = executor.machine().1.map().filter(|_| leads).map(|map| map.moves().to_vec());
@@ -281,7 +309,8 @@ impl<'a> World<'a> {
                 let drives =
                     |caller: &Caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == order.id);
                 if !self.callers.values().any(drives) {
-                    let resumed = !self.driven.insert(order.id);
+                    let progress = Progress { order, driver: node, stage: Stage::Expect, since: self.now };
+                    let resumed = self.driven.insert(order.id, progress).is_some();
                     self.checker.borrow_mut().coverage.moves_resumed += u64::from(resumed);
                     self.checker.borrow_mut().note(node, format_args!("drives {}", order.id));
                     let mover = Mover::new(order, self.script.settings.off, self.clock().mono);

@@ -1,13 +1,15 @@
 //! How does JavaScript use a map?
 //!
-//! This file only converts values; [`quorumscope_map::Map`] documents the methods. Structures leave as JSON.
+//! This file only converts values; [`quorumscope_map::Run`] documents the methods. Structures leave as JSON.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_federation::agent::{Change, Fault, Ran, Runtime, State};
-use quorumscope_federation::scenario::MAX_BYTES;
-use quorumscope_map::examples;
+use quorumscope_federation::scenario::{MAX_BYTES, ShardScenario};
+use quorumscope_federation::shard;
+use quorumscope_map::shards::Shards;
+use quorumscope_map::{Map, examples};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
@@ -47,11 +49,13 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// `[lessons, rules, bytes]`: pairs of name and scenario, pairs of name and sentence, and the longest scenario.
+/// `[lessons, shards, rules, bytes]`: pairs of name and scenario; the scenario with shards; pairs of name and sentence,
+/// for agents and for shards; and the longest scenario.
 #[wasm_bindgen]
 pub fn catalogue() -> String {
-    let rules: Vec<_> = examples::rules().map(|rule| (rule.name(), rule.sentence())).collect();
-    json(&(examples::LESSONS, rules, MAX_BYTES))
+    let agents: Vec<_> = examples::rules().map(|rule| (rule.name(), rule.sentence())).collect();
+    let shards: Vec<_> = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).collect();
+    json(&(examples::LESSONS, examples::SHARDS, [agents, shards], MAX_BYTES))
 }
 
 /// The scenario of a cluster of this size.
@@ -66,57 +70,71 @@ pub fn witness(rule: &str) -> String {
     examples::witness(rule)
 }
 
-/// One run.
+enum Kind {
+    Agents(Box<Map>),
+    Shards(Box<Shards>),
+}
+
+/// One run, and its scenario.
 #[wasm_bindgen]
-pub struct Run(quorumscope_map::Map);
+pub struct Run(Kind, String);
+
+impl Run {
+    fn any(kind: &mut Kind) -> &mut dyn quorumscope_map::Run {
+        match kind {
+            Kind::Agents(map) => &mut **map,
+            Kind::Shards(shards) => &mut **shards,
+        }
+    }
+}
 
 #[wasm_bindgen]
 impl Run {
     /// Throws an `Error` with the position of the mistake.
     #[wasm_bindgen(constructor)]
-    pub fn new(text: &str) -> Result<Run, JsError> {
-        Ok(Self(quorumscope_map::Map::new(text, Arc::new(Browser))?))
+    pub fn new(text: String) -> Result<Run, JsError> {
+        let kind = match ShardScenario::is_meant(&text) {
+            true => Kind::Shards(Box::new(Shards::new(&text)?)),
+            false => Kind::Agents(Box::new(Map::new(&text, Arc::new(Browser))?)),
+        };
+        Ok(Self(kind, text))
     }
 
-    /// The scenario.
-    pub fn text(&self) -> String {
-        self.0.text().into()
-    }
-
-    /// Returns whether the run goes on.
-    #[wasm_bindgen(js_name = runUntil)]
-    pub fn run_until(&mut self, end: u32) -> bool {
-        self.0.run_until(end);
-        !self.0.is_over()
-    }
-
-    /// The present time.
-    pub fn now(&self) -> u32 {
-        self.0.now()
+    /// Runs for one millisecond, unless the run is over or has reached `end`. Returns whether it did.
+    pub fn tick(&mut self, end: u32) -> bool {
+        let run = Self::any(&mut self.0);
+        (run.now() < end && !run.is_over()).then(|| run.tick()).is_some()
     }
 
     /// Runs to the next entry of the log.
     pub fn step(&mut self, end: u32) {
-        self.0.step(end);
+        Self::any(&mut self.0).step(end);
     }
 
-    /// Throws an `Error` if the step is refused.
-    pub fn act(&mut self, step: &str) -> Result<(), JsError> {
-        self.0.act(step).map_err(|error| JsError::new(&error.message))
+    /// Returns the longer scenario. Throws an `Error` if the step is refused.
+    pub fn act(&mut self, step: &str) -> Result<String, JsError> {
+        Self::any(&mut self.0).act(&mut self.1, step).map_err(|error| JsError::new(&error.message))?;
+        Ok(self.1.clone())
     }
 
     /// A [`quorumscope_map::scene::Setup`].
     pub fn setup(&self) -> String {
-        json(&self.0.setup())
+        json(&match &self.0 {
+            Kind::Agents(map) => map.setup(),
+            Kind::Shards(shards) => shards.setup(),
+        })
     }
 
-    /// A [`quorumscope_map::scene::Frame`].
+    /// A [`quorumscope_map::scene::Frame`], or a [`quorumscope_map::shards::Frame`].
     pub fn frame(&mut self) -> String {
-        json(&self.0.frame())
+        match &mut self.0 {
+            Kind::Agents(map) => json(&map.frame()),
+            Kind::Shards(shards) => json(&shards.frame()),
+        }
     }
 
     /// A [`quorumscope_map::history::Why`], or `null`.
     pub fn why(&self, agent: u32) -> String {
-        json(&self.0.why(agent))
+        json(&if let Kind::Agents(map) = &self.0 { map.why(agent) } else { None })
     }
 }

@@ -1,0 +1,96 @@
+// The map of partitioned state. Each group has a lane, which stands for all slots from left to right. Each function turns
+// the state into markup. A range is its first slot and the slot after its last.
+
+import { button, html, hue, values } from "./map-panels.js";
+
+const SLOTS = 65536;
+/** A key stays marked for this long after a write. */
+const FRESH_MS = 120;
+const STAGES = {
+  expect: ({ to }) => `g${to} hears of the move first, so that a target without a quorum freezes nothing.`,
+  freeze: ({ from }) => `g${from} stops serving the range, and requests wait.`,
+  export: ({ from }) => `g${from} gives a chunk of keys and sessions.`,
+  install: ({ to }) => `g${to} takes the chunk. With the last one it serves the range.`,
+  record: ({ to }) => `The map takes the verdict of g${to}.`,
+  release: ({ from }) => `g${from} drops the range, or serves it again after a refusal.`,
+  finish: () => "Both groups become free for another move.",
+};
+
+const isShard = (name) => /^g\d/.test(name);
+const hueOf = (name) => (isShard(name) ? hue(Number(name.slice(1))) : 0);
+const slots = ([start, end]) => `slots ${start} to ${end - 1}`;
+const place = ([start, end]) => `left:${(start / SLOTS) * 100}%;width:${((end - start) / SLOTS) * 100}%`;
+
+/** The map and the nodes. They are buttons, so they are a part of their own, which seldom changes. */
+export function head({ frame, selected }) {
+  const pick = (name) => html`data-pick="${name}" aria-pressed="${String(selected === name)}"`;
+  const range = ([ends, group]) =>
+    html`<button ${pick(`s${ends[0]}`)} data-hue="${hueOf(group)}" style="${place(ends)}" aria-label="${group} in the map: ${slots(ends)}">${group}</button>`;
+  const node = (up, at) => html`<button ${pick(`n${at + 1}`)} data-up="${String(up)}" aria-label="n${at + 1}${!up && ", without power"}">n${at + 1}</button>`;
+  return html`<b>the map</b><div class="slots">${frame.ranges.map(range)}</div>${frame.up.map(node)}`;
+}
+
+/** The revision of each key in each group, and when the picture first saw it. */
+const seen = new Map();
+
+/** What each group's own log says. */
+export function lanes({ frame }) {
+  const lane = ({ name, voters, leader, parts, keys }) => {
+    const part = ([ends, word]) => html`<div data-part="${word}" style="${place(ends)}">${word !== "served" && html`<em>${word}</em>`}</div>`;
+    const key = ([key, slot, revision]) => {
+      const [known, time] = seen.get(`${name} ${key}`) ?? [];
+      const since = known === revision && time <= frame.time ? time : frame.time;
+      seen.set(`${name} ${key}`, [revision, since]);
+      return html`<span style="--slot:${slot / SLOTS};--row:${key.slice(1) % 3}" data-fresh="${String(frame.time - since < FRESH_MS)}">${key}</span>`;
+    };
+    const replica = (up, at) => {
+      const role = !voters.includes(at + 1) ? "no replica" : !up ? "off" : leader === at + 1 ? "leads" : "follows";
+      return html`<i data-replica="${role}" role="img" aria-label="n${at + 1}: ${role}"></i>`;
+    };
+    return html`<div class="lane" data-hue="${hueOf(name)}"><b>${name}</b><div class="slots">${parts.map(part)}${keys.map(key)}</div>${frame.up.map(replica)}</div>`;
+  };
+  return html`${frame.groups.map(lane)}`;
+}
+
+export function procedure({ frame: { moving, clients } }) {
+  const waiting = clients[1] > 0 && html` <span class="warn">Waiting clients: ${clients[1]} of ${clients[0]}.</span>`;
+  if (!moving) return html`<p class="hint">Select a range of the map, and split or move it.${waiting}</p>`;
+  const { range, from, to, driver, stage, outcome } = moving;
+  const names = Object.keys(STAGES);
+  const step = (name, index) => html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
+  const doing = { done: `g${to} serves them.`, refused: `g${to} has refused them, and g${from} serves them again.` }[outcome] ?? STAGES[stage](moving);
+  return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} drives</span>`}</p>
+    <ol>${names.map(step)}</ol><p class="doing">${doing}${waiting}</p>`;
+}
+
+export const WELCOME = html`<p>A key's hash is its slot, and the map gives each range of slots to a Raft group. The map is only a hint:
+  each group's own log says what it serves.</p><div class="tries"><h2>Try</h2><ol><li>Select a range of the map, and split it.</li>
+  <li>Move one part to another group.</li><li>During a move, pull the plug of the node that drives it.</li></ol></div>`;
+
+/** Returns the facts and the actions of the selection, and no reasons. */
+export function inspector({ frame, selected }) {
+  const [kind, id] = [selected?.[0], Number(selected?.slice(1))];
+  const [ends, owner] = (kind === "s" && frame.ranges.find(([[start]]) => start === id)) || [];
+  const names = (such) => frame.groups.filter(such).map(({ name }) => name);
+  const panel = (title, word, facts, actions) => [html`<h2 class="name">${title} <small>${word}</small></h2>${values(facts)}`, html`<div class="actions">${actions}</div>`, ""];
+  if (ends) {
+    const serves = ({ name, parts }) => isShard(name) && parts.some(([[start, end], word]) => word === "served" && start <= ends[0] && ends[1] <= end);
+    const move = (to) => button(`Move to ${to}`, `move = ${id}\nto = "${to}"`);
+    const actions = [ends[1] - id > 1 && button("Split in half", `split = ${(id + ends[1]) >> 1}`), names(({ name }) => isShard(name) && name !== owner).map(move)];
+    return panel(`${id} to ${ends[1] - 1}`, "slots", [["the map says", owner], ["served by", names(serves).join(" ") || "no group"]], actions);
+  }
+  if (kind === "n" && id <= frame.up.length) {
+    const facts = [["machine", frame.up[id - 1] ? "runs" : "has no power"], ["leads", names(({ leader }) => leader === id).join(" ") || "no group"]];
+    const fault = (words, step) => [3, 10].map((length) => button(`${words} ${length} s`, `${step} = "n${id}"\nfor = "${length}s"`, true));
+    return panel(selected, "node", facts, [fault("Pull the plug for", "crash"), fault("Cut it off for", "cut")]);
+  }
+  const part = (word) => html`<div class="slots" data-hue="1"><div data-part="${word}"></div></div>`;
+  const rows = [
+    [part("served"), "A group serves these slots. A key lights up at each write."],
+    [part("frozen"), "It has frozen them for a move."],
+    [part("arriving"), "It is receiving them, chunk by chunk."],
+    [html`<i data-replica="leads" data-hue="1"></i>`, "A replica. The filled one leads its group."],
+    [html`<span></span>`, "The global group holds the map and the global keys. Only n3 holds the keys of local-n3."],
+  ];
+  return [html`<h2>Nothing is selected</h2><ul id="key">${rows.map(([sign, words]) => html`<li>${sign}<span>${words}</span></li>`)}</ul>`, "", ""];
+}
