@@ -141,7 +141,7 @@ impl Run for Shards {
             let (who, what) = line.split_once(' ').map_or(("", ""), |(who, what)| (who, what.trim_start()));
             let kind = if what.starts_with("refuses the operator") { "refusal" } else { "decision" };
             let (kind, text) = match who {
-                "script" => ("action", what.into()),
+                "script" => ("action", what.replace(['{', '}'], "")),
                 "global" => (kind, format!("the global group {what}")),
                 _ => (if who.starts_with('n') { "event" } else { kind }, format!("{who} {what}")),
             };

@@ -125,7 +125,7 @@ export class Picture {
       const pen = canvas.getContext("2d");
       for (const at of zones[index].tiers.flat()) this.places[at] = { pen, x: nodes[at].x - area.x, y: nodes[at].y - area.y, size, roomy };
     });
-    if (focused) this.element(focused)?.focus();
+    if (focused) this.root.querySelector(`[data-pick="${focused}"]`)?.focus();
   }
 
   /** The box of one of a node's `count` copies. Node 0 stands for the corner where agents without a host wait. */
@@ -137,10 +137,6 @@ export class Picture {
     if (chip.stacked) return { x: x - chip.width / 2, y: y + size / 2 + index * (chip.height + 3), width: chip.width };
     const width = Math.min(chip.width, chip.row / count - 2);
     return { x: x + (index - count / 2) * (width + 2) + 1, y: y + size / 2, width };
-  }
-
-  element(name) {
-    return this.root.querySelector(`[data-pick="${name}"]:not(.spare-copy)`);
   }
 
   draw(frame, selected, playing) {

@@ -30,17 +30,21 @@ export function head({ frame, selected }) {
   return html`<b>the map</b><div class="slots">${frame.ranges.map(range)}</div>${frame.up.map(node)}`;
 }
 
-/** The revision of each key in each group, and when the picture first saw it. */
-const seen = new Map();
+/** The revision of each key in each group with the time of its write, and the time of the last picture. */
+const written = new Map();
+let drawnAt = -Infinity;
 
 /** What each group's own log says. */
 export function lanes({ frame }) {
+  // After a jump in time the picture does not know which writes are recent.
+  const now = frame.time >= drawnAt && frame.time - drawnAt < FRESH_MS ? frame.time : -Infinity;
+  if (now < 0) written.clear();
+  drawnAt = frame.time;
   const lane = ({ name, voters, leader, parts, keys }) => {
     const part = ([ends, word]) => html`<div data-part="${word}" style="${place(ends)}">${word !== "served" && html`<em>${word}</em>`}</div>`;
     const key = ([key, slot, revision]) => {
-      const [known, time] = seen.get(`${name} ${key}`) ?? [];
-      const since = known === revision && time <= frame.time ? time : frame.time;
-      seen.set(`${name} ${key}`, [revision, since]);
+      if (written.get(name + key)?.[0] !== revision) written.set(name + key, [revision, now]);
+      const [, since] = written.get(name + key);
       return html`<span style="--slot:${slot / SLOTS};--row:${key.slice(1) % 3}" data-fresh="${String(frame.time - since < FRESH_MS)}">${key}</span>`;
     };
     const replica = (up, at) => {
@@ -52,14 +56,15 @@ export function lanes({ frame }) {
   return html`${frame.groups.map(lane)}`;
 }
 
-export function procedure({ frame: { moving, clients } }) {
+export function procedure({ frame: { moving, clients, up } }) {
   const waiting = clients[1] > 0 && html` <span class="warn">Waiting clients: ${clients[1]} of ${clients[0]}.</span>`;
   if (!moving) return html`<p class="hint">Select a range of the map, and split or move it.${waiting}</p>`;
   const { range, from, to, driver, stage, outcome } = moving;
   const names = Object.keys(STAGES);
   const step = (name, index) => html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
-  const doing = { done: `g${to} serves them.`, refused: `g${to} has refused them, and g${from} serves them again.` }[outcome] ?? STAGES[stage](moving);
-  return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} drives</span>`}</p>
+  const under = up[driver - 1] ? STAGES[stage](moving) : "The next leader of the global group will go on from the logs.";
+  const doing = { done: `g${to} serves them.`, refused: `g${to} has refused them, and g${from} serves them again.` }[outcome] ?? under;
+  return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} ${up[driver - 1] ? "drives" : "drove it, and has no power"}</span>`}</p>
     <ol>${names.map(step)}</ol><p class="doing">${doing}${waiting}</p>`;
 }
 

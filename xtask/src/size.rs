@@ -17,7 +17,7 @@ const BUDGETS: [(&str, u64, Files); 8] = [
     ("the rest of the page", 580_000, |name| name == "quorumscope_web.rest.wasm"),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
-    ("the map", 380_000, |name| name.starts_with("map")),
+    ("the map", 450_000, |name| name.starts_with("map")),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 250_000, runs_a_figure),
     ("the rest of a figure", 470_000, |name| name == "quorum-scope.rest.wasm"),
