@@ -83,6 +83,11 @@ impl Caller {
         }
     }
 
+    /// Lets it turn to a node that has joined later.
+    pub fn add_node(&mut self, cluster: &Cluster, node: u16) {
+        self.connections.push(cluster.connect(node, ATTEMPT));
+    }
+
     /// Sends the session's next request until it is answered.
     #[track_caller]
     pub fn call(&mut self, body: Value) -> Value {

@@ -170,7 +170,7 @@ async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
         let mut bytes = Vec::new();
         let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
         if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
-            return Err(Failure::input(format!("{} is longer than 4 MiB: make it smaller", file.display())));
+            return Err(Failure::input(format!("{} is longer than 1 MiB: make it smaller", file.display())));
         }
         program =
             text(&client.request(Method::POST, &on_level("/federation/programs", run.global), bytes).await?["program"]);

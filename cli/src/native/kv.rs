@@ -77,7 +77,7 @@ pub struct Target {
     ca: Option<PathBuf>,
     /// How long to keep trying
     #[arg(long, global = true, default_value = "10s", value_parser = parse_duration)]
-    timeout: Duration,
+    pub timeout: Duration,
 }
 
 impl Target {

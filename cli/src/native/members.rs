@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use hyper::Method;
@@ -40,6 +40,20 @@ pub enum Command {
     },
     /// Admit a node with an invitation, and format its data folder
     Join(Join),
+    /// Give a node a vote, and wait until it has caught up
+    Promote {
+        /// A node that has joined and is up, such as n6
+        node: NodeId,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Take a node's vote, and wait until no group counts it
+    Demote {
+        /// A living or dead voter, such as n2
+        node: NodeId,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Move a node's agents away, then remove the node
     Leave {
         /// A node without a vote, such as n6
@@ -64,7 +78,7 @@ pub struct Join {
     /// The file with the invitation
     #[arg(long, value_name = "FILE")]
     invitation: PathBuf,
-    /// A member's URL; repeat it for several [default: the voters in the configuration]
+    /// A member's URL; repeat it for several [default: the other members in the configuration]
     #[arg(long, value_name = "URL")]
     bootstrap: Vec<String>,
     /// Thousandths of a core that the node offers [default: as the founders]
@@ -107,6 +121,14 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
             text(&ask(target, Method::POST, "/federation/invitations", asked.to_string())?["invitation"])
         }
         Command::Join(asked) => join(asked)?,
+        Command::Promote { node, target } => {
+            change_vote(target, "/federation/promote", *node, "held")?;
+            format!("{node} votes.")
+        }
+        Command::Demote { node, target } => {
+            change_vote(target, "/federation/demote", *node, "none")?;
+            format!("{node} has no vote.")
+        }
         Command::Leave { node, target } => {
             ask(target, Method::POST, "/federation/leave", named(node))?;
             format!("{node} is leaving. Its process ends when its agents have moved.")
@@ -117,6 +139,25 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         }
     };
     report::print(&format!("{output}\n")).map(|()| ExitCode::SUCCESS)
+}
+
+/// Asks for a change, and waits until the status names the node's vote as `wanted`.
+fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Result<(), Failure> {
+    let (name, deadline) = (node.to_string(), Instant::now() + target.timeout);
+    target.with_client(async |mut client| {
+        client.request(Method::POST, path, json!({ "node": name }).to_string()).await?;
+        loop {
+            let status = client.request(Method::GET, "/federation/status", String::new()).await?;
+            if items(&status["nodes"]).any(|it| it["node"] == name && it["vote"] == wanted) {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                let advice = "repeat the command to wait longer, and demote each promoted node that is down";
+                return Err(Failure::environment(format!("the change is decided and still goes on; {advice}")));
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    })
 }
 
 fn join(join: &Join) -> Result<String, Failure> {
@@ -133,8 +174,8 @@ fn join(join: &Join) -> Result<String, Failure> {
     };
     let permissions = Permissions { host: !join.no_host, invite: false };
     let asked = json!({ "application": invitation(&join.invitation)?.application(member, capacity, permissions) });
-    let voters = cluster.members.iter().filter(|member| member.role == Role::Voter).map(|member| member.api.clone());
-    let endpoints = if join.bootstrap.is_empty() { voters.collect() } else { join.bootstrap.clone() };
+    let others = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
+    let endpoints = if join.bootstrap.is_empty() { others.collect() } else { join.bootstrap.clone() };
     let bootstrap = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
     kv::with_client(&bootstrap, join.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", asked.to_string()).await?)
@@ -164,7 +205,11 @@ fn status(status: &Value) -> String {
         let free = |resource: &str| format!("{}/{}", node["free"][resource], node["capacity"][resource]);
         let [name, zone, health, agents, copies] =
             ["node", "zone", "health", "agents", "copies"].map(|key| text(&node[key]));
-        let votes = if node["votes"] == true { "yes" } else { "no" };
+        let votes = match node["vote"].as_str() {
+            Some("held") => "yes",
+            Some("none") | None => "no",
+            Some(changing) => changing,
+        };
         [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&leads)]
     };
     let (node, zone) = if is_global(status) { ("GATEWAY", "REGION") } else { ("NODE", "ZONE") };

@@ -28,7 +28,7 @@ pub const FUEL: u64 = 2_000_000;
 pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The most elements of its table.
 const MAX_TABLE: usize = 10_000;
-/// The longest program, which bounds the time to compile it.
+/// The longest program. It travels as one entry, and a longer one would hold up the heartbeats.
 pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
 /// The programs that come with the crate.

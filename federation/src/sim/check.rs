@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
 use super::restraint::Restraint;
@@ -212,6 +212,9 @@ impl Checker {
             return;
         }
         self.check_members(Group::Data, entry);
+        if entry.kind != EntryKind::Command {
+            return;
+        }
         if self.banned.contains(&node) {
             return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }

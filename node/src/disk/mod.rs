@@ -27,6 +27,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -140,6 +141,13 @@ impl<H: Durable> DiskStore<H> {
     /// As [`Store::open`]. A damaged store is retired too.
     pub fn retire(settings: &DiskSettings) -> Result<DiskImage<H>, StoreError> {
         Self::new(settings.clone()).mark_retired()
+    }
+
+    /// A number that each formatting draws anew. It is zero until the store is open.
+    #[must_use]
+    pub fn id(&self) -> u32 {
+        let digest = |open: &Open<H>| Hash256::of(&lock(&open.log.files.slots).label.secret.to_le_bytes());
+        self.open.as_ref().and_then(|open| digest(open).0.first_chunk().copied()).map_or(0, u32::from_le_bytes)
     }
 
     fn lock(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {

@@ -62,6 +62,7 @@ pub(crate) struct Handle(mpsc::Sender<Control>);
 /// A node between its start and its end.
 pub(crate) struct Life {
     pub(super) id: NodeId,
+    /// The nodes whose word counts as a voter's.
     pub(super) voters: Vec<NodeId>,
     pub(crate) clock: Clock,
     pub(crate) node: Node,
@@ -106,7 +107,7 @@ impl Life {
     ) -> (Handle, impl Future<Output = String>) {
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (fetching, calls, asked, local, effects, next_sweep, failure) = Default::default();
-        let life = Self {
+        let mut life = Self {
             id,
             voters,
             clock,
@@ -122,13 +123,15 @@ impl Life {
             next_sweep,
             failure,
         };
+        life.groups.admit_only(life.voters.clone());
+        life.review_voters();
         (Handle(control), life.run(controls))
     }
 
-    /// This node's replica of the cluster group's state. Only a voter has one.
+    /// This node's replica of the cluster group's state. Only a voter's counts.
     pub(crate) fn cluster(&self) -> Option<&Cluster> {
         let Replica::Cluster(group, _) = self.groups.get(CLUSTER)?.machine() else { return None };
-        Some(group.state())
+        self.votes().then(|| group.state())
     }
 
     /// The latest decisions about an agent that this replica has applied itself.
@@ -219,6 +222,7 @@ impl Life {
         if now >= self.node.next_tick() {
             self.node.tick(now, &mut self.effects);
             self.lead();
+            self.tend_voters(now);
         }
         self.retry_calls(now);
         if now >= self.next_sweep {
@@ -246,11 +250,12 @@ impl Life {
             return self.on_packet_from_abroad(from, packet);
         }
         let (votes, roster) = (self.voters.contains(&from), self.cluster().map(|cluster| &cluster.roster));
-        // A node without a replica knows no roster. It believes each certified node's probes, which decide nothing.
+        // A node without a vote knows no roster. It believes each certified node's probes, which decide nothing.
         let trusted = roster.is_none_or(|roster| is_trusted(roster, from));
         match packet {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.groups.disk_wait() >= SLOW_DISK => {}
             Packet::Node(Message::Request(_)) => {}
+            Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters),
             Packet::Node(message) => {
                 if if matches!(message, Message::Told { .. } | Message::Hint) { votes } else { trusted } {
                     self.node.receive(self.clock.now().mono, from, message, &mut self.effects);
@@ -317,7 +322,7 @@ fn is_trusted(roster: &Roster, node: NodeId) -> bool {
 /// A node that is not trusted may still ask about itself, so that it learns why the cluster refuses it.
 fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
     match (ask.group, ask.read) {
-        (Group::Cluster, true) => decode(&ask.bytes) == Some(from),
+        (Group::Cluster, true) => decode(&ask.bytes) == Some(from) || votes && ask.bytes.is_empty(),
         (Group::Cluster, false) => decode(&ask.bytes).is_some_and(|command| match command {
             Command::Up(node, _)
             | Command::Refute(node, _)
@@ -326,7 +331,10 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
             Command::Suspect(_) | Command::Confirm(..) => votes,
+            Command::Aligned(node, ..) => votes && node == from,
             Command::Join(_)
+            | Command::Promote(_)
+            | Command::Demote(_)
             | Command::Spawn(_)
             | Command::Migrate { .. }
             | Command::Abort(..)
@@ -363,6 +371,8 @@ mod tests {
         assert_eq!(command(Command::Up(other, Default::default())), [false; 3]);
         assert_eq!(command(Command::Confirm(other, LogIndex(1))), [true, false, false]);
         assert_eq!(command(Command::Quarantine(other)), [false; 3]);
+        assert_eq!(command(Command::Promote(own)), [false; 3]);
+        assert_eq!(command(Command::Aligned(own, LogIndex(1), 0)), [true, false, false]);
         assert_eq!(allowed(Group::Cluster, true, encode(&other)), [false; 3]);
         let data = |operation| {
             allowed(Group::Data, false, encode(&data::Command { agent: AgentId(1), epoch: Epoch(1), operation }))

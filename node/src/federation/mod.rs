@@ -1,9 +1,10 @@
 //! A node of a federation as a server.
 //!
-//! Every node runs the crate `federation`'s host and failure detector. A voter also has a replica of three Raft groups:
+//! Every node runs the crate `federation`'s host and failure detector. A voter also is a member of three Raft groups:
 //! the cluster group, the data group, and the group that stores programs. `docs/agents.md` explains it to operators.
 //!
 //! - `life` is the event loop, and decides whose packets count.
+//! - `voters` follows the changes of the voters.
 //! - `calls` carries a client's request to the agent's host and back.
 //! - `replica` has the state machines, and `programs` brings programs to the hosts.
 //! - `invitation` is what a joining node needs.
@@ -15,12 +16,13 @@ mod life;
 mod programs;
 mod regions;
 mod replica;
+mod voters;
 
 use std::sync::Arc;
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::{self, HardState};
+use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_federation::cluster::ClusterGroup;
 use quorumscope_federation::data::DataGroup;
@@ -57,8 +59,6 @@ pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "d
 pub struct Server {
     /// The event loop and the API. Each returns why it ended.
     tasks: JoinSet<String>,
-    /// A node without a vote uses its store only to count its starts. It holds the lock.
-    _store: Option<DiskStore<HardState>>,
 }
 
 impl Server {
@@ -68,10 +68,9 @@ impl Server {
     /// The folder holds a store or cannot be written.
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
         let (genesis, voters) = (genesis(&config.cluster)?.id(), config.cluster.with_role(Role::Voter));
-        let stores = if voters.contains(&config.node.id) { GROUPS.len() } else { 1 };
         let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, Membership::of(voters));
         let format = |(_, name): &(GroupId, &str)| DiskStore::init(&disk(config, name, genesis), &image);
-        Ok(GROUPS.iter().take(stores).try_for_each(format)?)
+        Ok(GROUPS.iter().try_for_each(format)?)
     }
 
     /// Starts a node from its formatted data folder.
@@ -85,29 +84,24 @@ impl Server {
             store.open().map(|image| (store, image))
         };
         let (store, image) = open(GROUPS[0].1)?;
-        let address = config.node.listen_api;
+        let (disk, address) = (store.id(), config.node.listen_api);
         let (listener, api) = daemon::listen(address).map_err(|error| DaemonError::Listen(address, error))?;
         let mut groups = Groups::new(id, Peers::start(&config, image.incarnation).await?);
-        groups.admit_only(voters.clone());
         let (rules, settings) = (Rules::default(), groups::raft_settings(&config)?);
-        let unused = if voters.contains(&id) {
-            let cluster = Box::new(regions::on_its_level(ClusterGroup::new(&genesis, rules), &config).explaining());
-            groups.add(
-                CLUSTER,
-                &settings,
-                (store, &image),
-                Replica::Cluster(cluster, Reasons::default()),
-                random_seed()?,
-            )?;
-            let (store, image) = open(GROUPS[1].1)?;
-            groups.add(DATA, &settings, (store, &image), Replica::Data(DataGroup::new(rules)), random_seed()?)?;
-            let (store, image) = open(GROUPS[2].1)?;
-            let settings = raft::Config { max_entry_bytes: MAX_PROGRAM_BYTES as u32, ..settings };
-            groups.add(PROGRAMS, &settings, (store, &image), Replica::Programs(Programs::default()), random_seed()?)?;
-            None
-        } else {
-            Some(store)
-        };
+        let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
+        let cluster = Box::new(regions::on_its_level(cluster, &config).explaining());
+        groups.add(
+            CLUSTER,
+            &settings,
+            (store, &image),
+            Replica::Cluster(cluster, Reasons::default()),
+            random_seed()?,
+        )?;
+        let others = [Replica::Data(DataGroup::new(rules)), Replica::Programs(Programs::default())];
+        for ((group, name), blank) in GROUPS.into_iter().skip(1).zip(others) {
+            let (store, image) = open(name)?;
+            groups.add(group, &settings, (store, &image), blank, random_seed()?)?;
+        }
         let (clock, installed) = (Clock::since_epoch(0), Arc::new(Installed::new()));
         let host = Config {
             id,
@@ -118,7 +112,7 @@ impl Server {
             rules,
             runtime: installed.clone(),
         };
-        let node = regions::connect(Node::start(host, image.incarnation, clock.now().mono), &config);
+        let node = regions::connect(Node::start(host, image.incarnation, clock.now().mono).on_disk(disk), &config);
         let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), image.incarnation.0);
         tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
 
@@ -127,7 +121,7 @@ impl Server {
         tasks.spawn(life);
         let served = api::federation::serve(listener, config, genesis.id(), peers, handle, random_seed()?);
         tasks.spawn(async move { served.await.to_string() });
-        Ok(Self { tasks, _store: unused })
+        Ok(Self { tasks })
     }
 
     /// Waits until the node fails, or until the cluster refuses it for good. Returns the reason.

@@ -66,6 +66,9 @@ pub enum Event {
     Broken(GroupId, String),
 }
 
+/// Says whether a replica takes a message.
+pub type Guard = fn(&raft::Raft, &raft::Message) -> bool;
+
 /// The Raft groups of one node. Dropping it kills them.
 #[derive(Debug)]
 pub struct Groups<M> {
@@ -78,6 +81,7 @@ pub struct Groups<M> {
     groups: BTreeMap<GroupId, Group<M>>,
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
+    guard: Guard,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
@@ -105,7 +109,17 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     #[must_use]
     pub fn new(node: NodeId, (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>)) -> Self {
         let (clock, groups) = (Clock::since_epoch(0), BTreeMap::new());
-        Self { node, clock, peers, packets, first: None, groups, admitted: None, work: Arc::default() }
+        Self {
+            node,
+            clock,
+            peers,
+            packets,
+            first: None,
+            groups,
+            admitted: None,
+            guard: |_, _| true,
+            work: Arc::default(),
+        }
     }
 
     /// Starts a group from the image that its store gave when it was opened. It replaces a group of that number.
@@ -146,6 +160,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// Drops the Raft messages of all other nodes from now on.
     pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
         self.admitted = Some(nodes);
+    }
+
+    /// Drops each Raft message that `guard` refuses from now on.
+    pub fn guard(&mut self, guard: Guard) {
+        self.guard = guard;
     }
 
     /// This node's replica of a group.
@@ -207,6 +226,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                 Some((&FOR_GROUP, rest)) if self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from)) => {
                     if let Ok((id, message)) = postcard::from_bytes::<(GroupId, raft::Message)>(rest)
                         && let Some(group) = self.groups.get_mut(&id)
+                        && (self.guard)(group.raft(), &message)
                     {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }

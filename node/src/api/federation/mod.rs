@@ -7,6 +7,7 @@ mod agents;
 mod call;
 mod nodes;
 mod regions;
+mod voters;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -28,7 +29,7 @@ use super::body::{self, Budget, Response};
 use super::connections::{self, Activity, Service};
 use super::problem::Problem;
 use super::{Limits, REQUEST_TIMEOUT, admin, auth, route};
-use crate::config::{NodeConfig, Role};
+use crate::config::NodeConfig;
 use crate::federation::{CLUSTER, Handle, Life};
 use crate::groups::GroupId;
 use crate::peers::Peers;
@@ -58,11 +59,13 @@ enum Admin {
     Invite,
     Leave,
     Quarantine,
+    Promote,
+    Demote,
     Faults,
 }
 
 /// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 16] = [
+const OPERATIONS: [(&str, &str, Route); 18] = [
     ("POST", "/federation/agents/{id}/call", Route::Call),
     ("GET", "/federation/agents/{id}", Route::Show),
     ("GET", "/federation/status", Route::Status),
@@ -78,6 +81,8 @@ const OPERATIONS: [(&str, &str, Route); 16] = [
     ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
     ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
     ("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)),
+    ("POST", "/federation/promote", Route::Admin(Admin::Promote)),
+    ("POST", "/federation/demote", Route::Admin(Admin::Demote)),
     ("PUT", "/faults", Route::Admin(Admin::Faults)),
 ];
 
@@ -87,7 +92,6 @@ const DOCUMENT: &str = include_str!("openapi.json");
 pub(super) struct Api {
     config: NodeConfig,
     genesis: Hash256,
-    votes: bool,
     peers: Peers,
     life: Handle,
     limits: Limits,
@@ -111,10 +115,10 @@ pub(crate) async fn serve(
         Ok(tls) => tls,
         Err(error) => return io::Error::other(error),
     };
-    let (limits, votes) = (Limits::default(), config.cluster.with_role(Role::Voter).contains(&config.node.id));
+    let limits = Limits::default();
     let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
     let sessions = Mutex::new(call::Sessions::new(seed));
-    let api = Api { config, genesis, votes, peers, life, limits, tokens, bodies, sessions, compiler };
+    let api = Api { config, genesis, peers, life, limits, tokens, bodies, sessions, compiler };
     match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
 }
 
@@ -156,6 +160,8 @@ impl Api {
             Admin::Invite => self.invite(body).await,
             Admin::Leave => self.remove(Command::Leave, body).await,
             Admin::Quarantine => self.remove(Command::Quarantine, body).await,
+            Admin::Promote => self.change_vote(Command::Promote, body).await,
+            Admin::Demote => self.change_vote(Command::Demote, body).await,
             Admin::Faults => {
                 let faults = self.read_json(body, admin::FAULTS).await?;
                 admin::inject(&self.config, &self.peers, &self.with(|life| life.disks()).await?, &faults)
@@ -174,22 +180,16 @@ impl Api {
         self.life.with(work).await.ok_or_else(Problem::stopped)
     }
 
-    /// Looks at this node's replica, which may be behind. A node without one redirects to a voter.
+    /// Looks at this node's replica, which may be behind. A node without a vote redirects to a voter.
     async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Life, &Cluster) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.require_vote()?;
-        self.with(|life| look(life, life.cluster().ok_or_else(Problem::stopped)?)).await?
+        self.with(|life| look(life, life.cluster().ok_or_else(|| Problem::not_leader(life.connected_voter()))?)).await?
     }
 
-    fn require_vote(&self) -> Result<(), Problem> {
-        if self.votes {
-            return Ok(());
-        }
-        let voters = self.config.cluster.with_role(Role::Voter);
-        let voter = self.peers.list().into_iter().find(|peer| peer.connected && voters.contains(&peer.node));
-        Err(Problem::not_leader(voter.map(|peer| peer.node)))
+    async fn require_vote(&self) -> Result<(), Problem> {
+        self.look(|_, _| Ok(())).await
     }
 
     async fn in_time<T, E>(&self, answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
@@ -199,7 +199,7 @@ impl Api {
 
     /// Commits a command, or makes an empty read without one. Only the group's leader does so.
     async fn ask(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
-        self.require_vote()?;
+        self.require_vote().await?;
         match self.in_time(self.with(move |life| life.ask(group, command)).await?).await? {
             Outcome::Applied { result, .. } | Outcome::Read { result, .. } => Ok(result),
             Outcome::NotLeader { leader } => Err(Problem::not_leader(leader)),

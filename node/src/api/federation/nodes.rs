@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Command, Health, Refusal, Role};
-use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions, Roster};
+use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{Kind, Resources};
 use serde::Deserialize;
@@ -41,8 +41,8 @@ struct Join {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Remove {
-    node: Named,
+pub(super) struct Subject {
+    pub(super) node: Named,
 }
 
 impl Api {
@@ -83,6 +83,7 @@ impl Api {
                     "node": node.to_string(),
                     "zone": zones.iter().find(|name| federation::zone(name) == profile.zone),
                     "votes": profile.kind == Kind::Voter,
+                    "vote": super::voters::vote(cluster, *node),
                     "health": health,
                     "api": peers.api_of(*node),
                     "agents": held,
@@ -114,8 +115,8 @@ impl Api {
         if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
             return Err(Problem::malformed("an invitation lasts from 1 ms to 24 hours; choose such a time"));
         }
-        // The voters are founders, who may grant every permission.
-        self.require_vote()?;
+        // A voter may grant every permission.
+        self.require_vote().await?;
         let lasts = Duration::from_millis(expires_ms);
         let invitation = Invitation::issue(&self.config, self.genesis, lasts, Permissions { host, invite });
         let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
@@ -139,12 +140,8 @@ impl Api {
     }
 
     pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
-        let Remove { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
         let quarantines = matches!(command(node), Command::Quarantine(_));
-        if quarantines {
-            self.catch_up().await?;
-            self.look(move |_, cluster| keep_majority(&cluster.roster, node)).await?;
-        }
         if let Err(problem) = self.decide(&command(node)).await {
             // A client repeats the request if it got no answer.
             let is_done = self.look(move |_, cluster| {
@@ -157,16 +154,4 @@ impl Api {
         }
         Ok(body::json(&json!({ "node": node.to_string() })))
     }
-}
-
-/// A voter in quarantine ends its process, and no node can take its place.
-fn keep_majority(roster: &Roster, node: NodeId) -> Result<(), Problem> {
-    let voters = roster.members().iter().filter(|(_, it)| it.applicant.profile.kind == Kind::Voter);
-    let remaining = voters.clone().filter(|(voter, it)| **voter != node && !it.quarantined).count();
-    if remaining > voters.count() / 2 {
-        return Ok(());
-    }
-    let detail =
-        format!("without {node} the voters would lose their majority for good: keep it, or start a new federation");
-    Err(Problem::conflict("refused", detail))
 }

@@ -30,9 +30,12 @@ impl Api {
             Route::Admin(Admin::Spawn) if !global => {
                 refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
             }
-            Route::Join | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine) => refused(
-                "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
-            ),
+            Route::Join
+            | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
+                refused(
+                    "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
+                )
+            }
             _ => return Ok(()),
         };
         if !matches!(route, Route::Join) {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::binary;
 
 /// Its logs are short, so a restart reads snapshots.
-fn launch(nodes: u16) -> Cluster {
+pub(super) fn launch(nodes: u16) -> Cluster {
     let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
     let cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
     fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/counter.wat")).unwrap();
@@ -22,18 +22,18 @@ fn host(cluster: &Cluster, name: &str) -> u16 {
 }
 
 /// Runs a command that is safe to repeat.
-fn insist(cluster: &Cluster, command: &str) -> String {
+pub(super) fn insist(cluster: &Cluster, command: &str) -> String {
     eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
 }
 
-fn move_to(cluster: &Cluster, name: &str, node: u16) {
+pub(super) fn move_to(cluster: &Cluster, name: &str, node: u16) {
     eventually("the agent has moved", || {
         let _ = cluster.try_run(&format!("agent migrate {name} --to n{node}"));
         (host(cluster, name) == node).then_some(())
     });
 }
 
-fn invite(cluster: &Cluster, options: &str) -> String {
+pub(super) fn invite(cluster: &Cluster, options: &str) -> String {
     insist(cluster, format!("federation invite {options}").trim())
 }
 

@@ -9,6 +9,7 @@ mod operations;
 mod regions;
 mod shards;
 mod shipped;
+mod voters;
 
 use std::path::{Path, PathBuf};
 

@@ -1,0 +1,107 @@
+//! Changes of a federation's voters, on real processes.
+
+use std::fs;
+
+use quorumscope_tests::cluster::Cluster;
+use quorumscope_tests::eventually;
+use quorumscope_tests::federation::{Caller, status};
+use serde_json::json;
+
+use super::federation::{insist, invite, launch, move_to};
+
+/// The nodes that vote, as the command line prints them.
+fn voters(cluster: &Cluster) -> Vec<String> {
+    let table = insist(cluster, "federation status");
+    let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+    rows.filter(|row| row.get(2) == Some(&"yes")).map(|row| row[0].into()).collect()
+}
+
+fn add(cluster: &mut Cluster, node: u16) {
+    cluster.run("keys add --dir cluster --zone b");
+    fs::write(cluster.site.folder.join("invitation"), invite(cluster, "")).unwrap();
+    insist(cluster, &format!("federation join --config cluster/n{node}/node.toml --invitation invitation"));
+    cluster.start(node);
+    cluster.await_applied(node, 0);
+}
+
+fn restart(cluster: &mut Cluster, nodes: &[u16]) {
+    cluster.kill(nodes);
+    nodes.iter().for_each(|node| cluster.start(*node));
+}
+
+#[test]
+fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
+    let mut cluster = launch(3);
+    insist(&cluster, "agent run own.wat --replicas 2");
+    let mut counter = Caller::new(&cluster, "own", "s", 0);
+    // A new voter needs a snapshot.
+    (0..20).for_each(|_| drop(counter.increment()));
+
+    cluster.kill(&[2]);
+    fs::remove_dir_all(cluster.site.folder.join("cluster/n2/data")).unwrap();
+    cluster.format(2, "--init");
+    // Running peers would refuse n2 for its count of starts. After a restart only the log knows its disk.
+    restart(&mut cluster, &[1, 3]);
+    cluster.start(2);
+    assert!(!cluster.await_exit(2).success());
+    assert!(cluster.log(2).contains("n2 has lost its data folder"));
+    eventually("n2 is down", || (status(&cluster)["nodes"][1]["health"] == "down").then_some(()));
+    let refused = |command| {
+        eventually("the refusal is known", || {
+            Some(cluster.try_run(command).unwrap_err())
+                .filter(|error| error.contains(": n2 ") || error.contains("without"))
+        })
+    };
+    assert!(refused("federation demote n1").contains("lose their majority"));
+    assert!(refused("federation leave n2").contains("demote it first"));
+
+    add(&mut cluster, 4);
+    counter.add_node(&cluster, 4);
+    for command in ["promote n4", "demote n2", "leave n2"] {
+        insist(&cluster, &format!("federation {command}"));
+        counter.increment();
+    }
+    // n3 and n4 are a majority only if n4 votes and n2 does not.
+    cluster.kill(&[1]);
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 23, "a retry gets the first answer");
+    counter.increment();
+
+    // A living voter goes into quarantine, and the dead one loses its vote.
+    insist(&cluster, "federation demote n1");
+    add(&mut cluster, 5);
+    insist(&cluster, "federation promote n5");
+    insist(&cluster, "federation quarantine n3");
+    assert!(!cluster.await_exit(3).success());
+    eventually("no founder votes", || (voters(&cluster) == ["n4", "n5"]).then_some(()));
+
+    // Each process starts with the founders as its voters, and none of them runs.
+    restart(&mut cluster, &[4, 5]);
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 24, "a retry gets the first answer");
+    add(&mut cluster, 6);
+    move_to(&cluster, "own", 6);
+    counter.increment();
+
+    // A living voter loses its vote, and goes on as a host.
+    insist(&cluster, "federation promote n6");
+    insist(&cluster, "federation demote n4");
+    counter.add_node(&cluster, 5);
+    move_to(&cluster, "own", 4);
+    assert_eq!(counter.increment()["number"], 26);
+    insist(&cluster, "federation leave n4");
+    assert!(!cluster.await_exit(4).success());
+    assert_eq!(counter.increment()["number"], 27);
+    insist(&cluster, "agent run own.wat --name second");
+}
+
+#[test]
+fn five_voters_store_a_program_of_the_largest_size() {
+    let cluster = launch(5);
+    let mut program = fs::read(cluster.site.folder.join("own.wat")).unwrap();
+    program.resize(1 << 20, b' ');
+    fs::write(cluster.site.folder.join("large.wat"), &program).unwrap();
+    insist(&cluster, "agent run large.wat");
+    Caller::new(&cluster, "large", "s", 0).increment();
+    program.push(b' ');
+    fs::write(cluster.site.folder.join("large.wat"), &program).unwrap();
+    assert!(cluster.try_run("agent run large.wat").is_err_and(|error| error.contains("longer than 1 MiB")));
+}
