@@ -13,6 +13,7 @@ mod connections;
 pub(crate) mod federation;
 mod health;
 mod kv;
+mod metrics;
 mod problem;
 mod route;
 pub(crate) mod shards;
@@ -30,10 +31,9 @@ use tokio::sync::Semaphore;
 use crate::config::NodeConfig;
 use crate::disk::Disk;
 use crate::handle::Handle;
-use crate::observed::Observed;
+use crate::observed::{Observed, Reading};
 use crate::peers::Peers;
 use crate::propose::ProposeError;
-use crate::telemetry::Meter;
 use problem::Problem;
 
 pub use auth::{proposal_message, session_message};
@@ -54,6 +54,12 @@ pub struct Context {
     pub peers: Peers,
     /// Its data folder.
     pub disk: Disk,
+}
+
+impl Context {
+    pub(crate) fn reading(&self, now: Observed) -> Reading {
+        Reading { group: None, now, disk: self.disk.clone() }
+    }
 }
 
 /// Bounds on what clients can hold. Tests lower them.
@@ -95,7 +101,7 @@ struct Api {
     unverified: body::Budget,
     streams: Arc<Semaphore>,
     backups: Arc<Semaphore>,
-    meter: Meter,
+    metrics: metrics::Metrics,
 }
 
 /// Serves the API until the future is dropped, which closes all its connections.
@@ -116,7 +122,7 @@ async fn serve_within(listener: TcpListener, context: Context, limits: Limits) -
         unverified: body::Budget::new(limits.unverified_bytes),
         streams: Arc::new(Semaphore::new(limits.streams)),
         backups: Arc::new(Semaphore::new(1)),
-        meter: Meter::new(),
+        metrics: metrics::Metrics::new(),
     };
     match connections::accept(listener, tls, connections::Service::Store(Arc::new(api)), limits).await {}
 }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use crate::clock::Clock;
 use crate::gateway::Finished;
 use crate::hooks::Hooks;
-use crate::observed::{Counters, LATENCY_BOUNDS_US, Span};
+use crate::observed::{Counters, Span};
 
 /// Where spans go, and one in how many commands gets them.
 pub(crate) type Tracing = (mpsc::Sender<Span>, u64);
@@ -121,10 +121,7 @@ impl Monitor {
             Finished::Refused => return self.counters.rejected += 1,
             Finished::Other => return,
         };
-        let latency = (now - since).0;
-        self.counters.committed += 1;
-        self.counters.latency_us += latency;
-        self.counters.latency[LATENCY_BOUNDS_US.partition_point(|bound| *bound < latency)] += 1;
+        self.counters.on_committed((now - since).0);
         if self.tracing.as_ref().is_some_and(|(_, one_in)| (self.counters.committed - 1).is_multiple_of(*one_in)) {
             let place = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
             let trace = self.root("consensus.propose", (since, now), true, &place);

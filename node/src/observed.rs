@@ -8,6 +8,8 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::record::NodeStatus;
 use quorumscope_core::types::LogIndex;
 
+use crate::disk::Disk;
+
 /// A node's state at one moment.
 #[derive(Clone, Debug)]
 pub struct Observed {
@@ -31,6 +33,15 @@ pub struct Observed {
     pub broken: Option<String>,
     /// Totals since the node started.
     pub counters: Counters,
+}
+
+/// One replica, as metrics and health checks see it.
+#[derive(Clone, Debug)]
+pub(crate) struct Reading {
+    /// The name of its group, if the node runs several.
+    pub(crate) group: Option<String>,
+    pub(crate) now: Observed,
+    pub(crate) disk: Disk,
 }
 
 /// Upper bounds of the commit latency histogram, in microseconds.
@@ -65,6 +76,14 @@ pub struct Counters {
     pub snapshots: u64,
     /// Switches of the hybrid between its two modes.
     pub switches: u64,
+}
+
+impl Counters {
+    pub(crate) fn on_committed(&mut self, latency_us: u64) {
+        self.committed += 1;
+        self.latency_us += latency_us;
+        self.latency[LATENCY_BOUNDS_US.partition_point(|bound| *bound < latency_us)] += 1;
+    }
 }
 
 /// A finished operation, for a tracing backend.

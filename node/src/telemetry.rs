@@ -4,7 +4,7 @@
 //! lines. docs/monitoring.md explains them to operators.
 
 mod logs;
-mod metrics;
+pub(crate) mod metrics;
 mod otlp;
 
 #[cfg(test)]

@@ -179,6 +179,7 @@ impl AgentCopy {
                 self.on_recorded(receipt, &request, &change, cx)
             }
             (Outcome::Expired(seq), Awaited::Record(request, _)) => reply(&request, Reply::Expired(seq), cx),
+            (Outcome::Outdated, Awaited::Record(request, _)) => reply(&request, Reply::Outdated, cx),
             (Outcome::Fenced, _) => {
                 self.progress.fenced = true;
                 cx.out.push(Effect::Note(Event::Fenced(self.assignment.agent, self.assignment.epoch)));

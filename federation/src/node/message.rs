@@ -125,6 +125,8 @@ pub enum Reply {
     /// The request may have run in a session that has expired, and it will not run now. The client's next request has
     /// seen this record.
     Expired(Seq),
+    /// The session has run a later request. This one will not run now, and the answer of an earlier attempt is gone.
+    Outdated,
 }
 
 /// The six steps of a move. A live move does the first after the third.

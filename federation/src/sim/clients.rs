@@ -144,7 +144,7 @@ impl World {
                 self.coverage.expired += 1;
                 AFTER_REFUSAL
             }
-            Reply::Overloaded | Reply::TooLarge => AFTER_REFUSAL,
+            Reply::Overloaded | Reply::TooLarge | Reply::Outdated => AFTER_REFUSAL,
         };
         self.set_timer(place, wait);
     }

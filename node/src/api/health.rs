@@ -1,11 +1,13 @@
 //! `/health` and `/ready`.
 //!
 //! Each of the four checks is a function of one reading, and the worst of them is the node's health. No check sends a
-//! message or writes to the disk. docs/monitoring.md lists the thresholds.
+//! message or writes to the disk. On a node with several groups each check reports its worst group.
+//! docs/monitoring.md lists the thresholds.
 
 use std::time::Duration;
 
 use hyper::StatusCode;
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
@@ -15,7 +17,9 @@ use serde_json::json;
 use super::body::{self, Response};
 use super::problem::Problem;
 use super::{Api, status};
-use crate::observed::Observed;
+use crate::config::NodeConfig;
+use crate::observed::{Observed, Reading};
+use crate::peers::Peers;
 
 /// A node that lags by more entries is behind. A healthy one lags by a few batches at most.
 const MAX_LAG: u64 = 10_000;
@@ -30,45 +34,90 @@ const LOW_SPACE_BYTES: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Health {
+pub(super) enum Health {
     Healthy,
     Warning,
     Critical,
 }
 
 #[derive(Serialize)]
-struct Check {
+pub(super) struct Check {
     status: Health,
     detail: String,
 }
 
+#[derive(Serialize)]
+pub(super) struct Checks {
+    pub(super) consensus: Check,
+    replication: Check,
+    pub(super) connectivity: Check,
+    pub(super) capacity: Check,
+}
+
 impl Health {
-    fn because(self, detail: impl Into<String>) -> Check {
+    pub(super) fn because(self, detail: impl Into<String>) -> Check {
         Check { status: self, detail: detail.into() }
     }
 }
 
+impl Check {
+    /// Takes the other result if it is worse.
+    pub(super) fn add(&mut self, other: Self) {
+        if other.status > self.status {
+            *self = other;
+        }
+    }
+}
+
+impl Checks {
+    /// The checks of a node with these replicas.
+    pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[Reading]) -> Self {
+        let worst = |check: &dyn Fn(&Reading) -> Check| {
+            let all = readings.iter().rev().map(|reading| (check(reading), &reading.group));
+            match all.max_by_key(|(check, _)| check.status) {
+                Some((check, Some(group))) => check.status.because(format!("{group}: {}", check.detail)),
+                Some((check, None)) => check,
+                None => Health::Healthy.because("the node has no replica"),
+            }
+        };
+        Self {
+            consensus: worst(&|reading| consensus(config.node.id, &reading.now)),
+            replication: worst(&|reading| replication(&reading.now)),
+            connectivity: worst(&|reading| connectivity(config, peers, &reading.now.members)),
+            capacity: worst(&capacity),
+        }
+    }
+}
+
+/// The answer to `GET /health`. `None` stands for a node that does not answer.
+pub(super) fn page(checks: Option<Checks>) -> Response {
+    let silent = || Health::Critical.because("the node does not answer");
+    let checks = checks.unwrap_or_else(|| Checks {
+        consensus: silent(),
+        replication: silent(),
+        connectivity: silent(),
+        capacity: silent(),
+    });
+    let all = [&checks.consensus, &checks.replication, &checks.connectivity, &checks.capacity];
+    let worst = all.map(|check| check.status).into_iter().max();
+    let mut response = body::json(&json!({ "status": worst, "checks": checks }));
+    if worst == Some(Health::Critical) {
+        *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    }
+    response
+}
+
 impl Api {
     pub(super) async fn health(&self) -> Response {
-        let checks = match self.observe().await {
-            Ok(now) => [self.consensus(&now), replication(&now), self.connectivity(&now), self.capacity(&now)],
-            Err(_) => [(); 4].map(|()| Health::Critical.because("the node does not answer")),
-        };
-        let worst = checks.iter().map(|check| check.status).max();
-        let [consensus, replication, connectivity, capacity] = checks;
-        let checks = json!({ "consensus": consensus, "replication": replication, "connectivity": connectivity, "capacity": capacity });
-        let mut response = body::json(&json!({ "status": worst, "checks": checks }));
-        if worst == Some(Health::Critical) {
-            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-        }
-        response
+        let check = |now| Checks::of(&self.context.config, &self.context.peers, &[self.context.reading(now)]);
+        page(self.observe().await.ok().map(check))
     }
 
     /// A full disk leaves a node ready: it still serves reads and deletes.
     pub(super) async fn ready(&self) -> Result<Response, Problem> {
-        let now = self.observe().await?;
-        let mut checks = [self.consensus(&now), self.connectivity(&now)].into_iter();
-        match checks.find(|check| check.status == Health::Critical) {
+        let (now, config) = (self.observe().await?, &self.context.config);
+        let checks = [consensus(config.node.id, &now), connectivity(config, &self.context.peers, &now.members)];
+        match checks.into_iter().find(|check| check.status == Health::Critical) {
             Some(check) => Err(Problem::unavailable("not-ready", check.detail)),
             None if now.catching_up_to.is_some() || apply_lag(&now) > MAX_LAG => {
                 Err(Problem::unavailable("not-ready", replication(&now).detail))
@@ -76,52 +125,49 @@ impl Api {
             None => Ok(body::json(&json!({ "ready": true }))),
         }
     }
+}
 
-    fn consensus(&self, now: &Observed) -> Check {
-        match now.status.leader {
-            _ if now.broken.is_some() => Health::Critical.because("the node has stopped; its log says why"),
-            _ if !now.members.contains(self.context.config.node.id) => {
-                Health::Critical.because("the node is not a member of the cluster")
-            }
-            None => Health::Critical.because("the node knows no leader"),
-            Some(_) if status::threat(now) >= Level::Medium => {
-                Health::Warning.because("a replica misbehaves; see /bft/status")
-            }
-            Some(leader) => Health::Healthy.because(format!("{leader} leads")),
+fn consensus(own: NodeId, now: &Observed) -> Check {
+    match now.status.leader {
+        _ if now.broken.is_some() => Health::Critical.because("the node has stopped; its log says why"),
+        _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),
+        None => Health::Critical.because("the node knows no leader"),
+        Some(_) if status::threat(now) >= Level::Medium => {
+            Health::Warning.because("a replica misbehaves; see /bft/status")
         }
+        Some(leader) => Health::Healthy.because(format!("{leader} leads")),
     }
+}
 
-    fn connectivity(&self, now: &Observed) -> Check {
-        let (config, peers) = (&self.context.config, self.context.peers.list());
-        let reaches =
-            |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
-        let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
-        let has_quorum = |voters: &[NodeId]| {
-            voters.is_empty()
-                || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
-        };
-        let missing: Vec<_> = now.members.members().filter(|node| !reaches(node)).collect();
-        let missing = status::names(&missing).join(", ");
-        if !has_quorum(&now.members.voters) || !has_quorum(&now.members.outgoing) {
-            Health::Critical.because(format!("the node reaches no quorum; not connected: {missing}"))
-        } else if missing.is_empty() {
-            Health::Healthy.because("all members are connected")
-        } else {
-            Health::Warning.because(format!("not connected: {missing}"))
-        }
+pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Membership) -> Check {
+    let peers = peers.list();
+    let reaches =
+        |node: &NodeId| *node == config.node.id || peers.iter().any(|peer| peer.node == *node && peer.connected);
+    let needed = if config.cluster.protocol.is_byzantine() { quorum::byzantine_quorum } else { quorum::majority };
+    let has_quorum = |voters: &[NodeId]| {
+        voters.is_empty() || voters.iter().filter(|node| reaches(node)).count() as u32 >= needed(voters.len() as u32)
+    };
+    let missing: Vec<_> = members.members().filter(|node| !reaches(node)).collect();
+    let missing = status::names(&missing).join(", ");
+    if !has_quorum(&members.voters) || !has_quorum(&members.outgoing) {
+        Health::Critical.because(format!("the node reaches no quorum; not connected: {missing}"))
+    } else if missing.is_empty() {
+        Health::Healthy.because("all members are connected")
+    } else {
+        Health::Warning.because(format!("not connected: {missing}"))
     }
+}
 
-    fn capacity(&self, now: &Observed) -> Check {
-        let free_bytes = self.context.disk.usage().free_bytes;
-        let waiting = |health: Health| health.because(format!("a write has waited {} ms", now.disk_wait.as_millis()));
-        let free = |health: Health| health.because(format!("{} MiB are free", free_bytes >> 20));
-        match now.disk_wait {
-            _ if !self.context.disk.has_room() => Health::Critical.because("the disk is nearly full; sets are refused"),
-            wait if wait >= HANGING_DISK => waiting(Health::Critical),
-            wait if wait >= SLOW_DISK => waiting(Health::Warning),
-            _ if free_bytes < LOW_SPACE_BYTES => free(Health::Warning),
-            _ => free(Health::Healthy),
-        }
+fn capacity(Reading { now, disk, .. }: &Reading) -> Check {
+    let free_bytes = disk.usage().free_bytes;
+    let waiting = |health: Health| health.because(format!("a write has waited {} ms", now.disk_wait.as_millis()));
+    let free = |health: Health| health.because(format!("{} MiB are free", free_bytes >> 20));
+    match now.disk_wait {
+        _ if !disk.has_room() => Health::Critical.because("the disk is nearly full; sets are refused"),
+        wait if wait >= HANGING_DISK => waiting(Health::Critical),
+        wait if wait >= SLOW_DISK => waiting(Health::Warning),
+        _ if free_bytes < LOW_SPACE_BYTES => free(Health::Warning),
+        _ => free(Health::Healthy),
     }
 }
 

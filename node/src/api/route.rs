@@ -80,7 +80,7 @@ pub(super) const DOCUMENT: &str = include_str!("openapi.json");
 pub(super) async fn answer(api: &Arc<Api>, activity: &Activity, request: Request<Incoming>) -> Response {
     let (head, body) = request.into_parts();
     let answer = dispatch(api, activity, &head, body).await;
-    answer.unwrap_or_else(|problem| problem.into_response(&api.context.peers, &head.uri))
+    answer.unwrap_or_else(|problem| api.metrics.refuse(problem, &api.context.peers, &head.uri))
 }
 
 /// The rare handlers are boxed, which keeps the future of a put or a get small.
@@ -105,10 +105,7 @@ async fn open(api: &Api, route: Open) -> Result<Response, Problem> {
         Open::BftStatus => api.bft_status().await,
         Open::Health => Ok(api.health().await),
         Open::Ready => api.ready().await,
-        Open::Metrics => {
-            let text = api.meter.prometheus(&api.context, &api.observe().await?);
-            Ok(body::full("text/plain; version=0.0.4; charset=utf-8", text.into()))
-        }
+        Open::Metrics => Ok(api.metrics.page(api.metrics.meter.read(&api.context, api.observe().await?))),
         Open::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
     }
 }

@@ -60,6 +60,10 @@ impl Calls {
         self.next_retry
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
     pub(super) fn sweep(&mut self, now: Mono) {
         self.open.retain(|_, open| !open.answer.is_closed());
         self.callers.retain(|_, (_, since)| now - *since < REMEMBERED);
@@ -122,7 +126,7 @@ impl Life {
             Reply::Answered { stale, .. } => !stale || open.takes_stale,
             // An earlier attempt may still run, so a refusal would be a lie.
             Reply::Overloaded => open.sent == 1,
-            Reply::TooLarge | Reply::Expired(_) => true,
+            Reply::TooLarge | Reply::Expired(_) | Reply::Outdated => true,
         };
         if is_final {
             // The client may have gone.

@@ -6,9 +6,10 @@
 //! - `life` is the event loop, and decides whose packets count.
 //! - `calls` carries a client's request to the agent's host and back.
 //! - `replica` has the state machines, and `programs` brings programs to the hosts.
-//! - `invitation` is what a joining node needs.
+//! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
 
 mod calls;
+mod figures;
 mod invitation;
 mod life;
 mod programs;
@@ -36,6 +37,7 @@ use crate::peers::Peers;
 use crate::store::{Store as _, StoreError};
 use crate::{Clock, api, random_seed};
 pub(crate) use calls::Answered;
+pub(crate) use figures::{Decided, Figures};
 pub(crate) use invitation::read_application;
 pub use invitation::{Invitation, NotAnInvitation};
 pub(crate) use life::{Handle, Life};

@@ -13,6 +13,7 @@ use quorumscope_federation::cluster::{Choice, Chore, ClusterGroup, Decision};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::types::AgentId;
 
+use super::Decided;
 use super::programs::Programs;
 
 /// A replica remembers this many decisions about each agent.
@@ -28,9 +29,10 @@ pub(super) enum Replica {
     Programs(Programs),
 }
 
-/// The latest decisions about each agent, each with its entry. They are for people, and no snapshot holds them.
+/// The latest decisions about each agent, each with its entry, and counts of all. They are for people, and no
+/// snapshot holds them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reasons(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>);
+pub(super) struct Reasons(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>, pub(super) Decided);
 
 impl Reasons {
     /// A decision about a node is the cause of what the same entry decides about agents.
@@ -81,6 +83,7 @@ impl Machine for Replica {
             Self::Cluster(group, reasons) => {
                 let applied = group.apply(entry);
                 reasons.note(entry.index, group.decisions());
+                reasons.1.count(entry, group.decisions());
                 applied
             }
             Self::Data(group) => group.apply(entry),

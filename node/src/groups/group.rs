@@ -5,19 +5,26 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Machine;
-use quorumscope_core::protocol::{Applied, Effect, EffectOf, EffectsOf, Input, Outcome, Protocol as _, ReadRequest};
+use quorumscope_core::protocol::{
+    Applied, Effect, EffectOf, EffectsOf, Input, Outcome, Protocol as _, ReadRequest, Role,
+};
 use quorumscope_core::protocols::raft::{HardState, Message, Raft};
+use quorumscope_core::record::Recordable as _;
 use quorumscope_core::snapshot::Taken;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Ticket, Wall};
 use tokio::sync::{Notify, oneshot, watch};
 
+use super::tally::Tally;
 use super::{Event, GroupId};
 use crate::disk::Disk;
 use crate::node::StartError;
+use crate::observed::Observed;
+use crate::protocols::Native;
 use crate::store::Store;
 use crate::writer::{Writer, Written};
 
@@ -54,6 +61,9 @@ pub struct Group<M> {
     work: Arc<Notify>,
     broken: Option<String>,
     told_broken: bool,
+    /// The first commit index that it heard from a leader. It has caught up once it has applied that.
+    target: Option<LogIndex>,
+    pub(super) tally: Tally,
 }
 
 impl<M: Machine + Clone + Send + 'static> Group<M> {
@@ -119,6 +129,8 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             work,
             broken: None,
             told_broken: false,
+            target: None,
+            tally: Tally::default(),
         };
         if let Some(index) = group.raft.snapshot().map(|snapshot| snapshot.meta.index) {
             group.broken = group.restore(index).err().map(str::to_owned);
@@ -140,6 +152,22 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         self.unwritten.front().map(|(_, since)| *since)
     }
 
+    pub(super) fn observe(&self, now: Mono) -> Observed {
+        let snapshot = self.raft.snapshot();
+        Observed {
+            status: self.raft.node_status(),
+            last_index: self.raft.log().last_index(),
+            catching_up_to: self.target.filter(|target| *target > self.applied),
+            members: self.raft.membership().clone(),
+            snapshot_index: snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            snapshot_bytes: snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
+            pending: self.tally.pending.len() as u64,
+            disk_wait: Duration::from_micros(self.writing_since().map_or(0, |since| (now - since).0)),
+            broken: self.broken.clone(),
+            counters: self.tally.counters.clone(),
+        }
+    }
+
     pub(super) fn submit(&mut self, input: Input<Message>) {
         match input {
             Input::Propose(proposals) => self.proposals.extend(proposals),
@@ -153,6 +181,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         self.on_written(now, events);
         if let Some(made) = self.snapshot.as_mut().and_then(|made| made.try_recv().ok()) {
             self.snapshot = None;
+            self.tally.counters.snapshots += 1;
             match made {
                 Ok(taken) => self.step(now, Input::SnapshotTaken(Box::new(taken)), events),
                 Err(fact) => self.halt(fact),
@@ -161,6 +190,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         if self.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
             self.step(now, Input::DeadlineReached, events);
         }
+        self.proposals.iter().for_each(|proposal| self.tally.on_submitted(now.mono, proposal));
         let mut inputs = std::mem::take(&mut self.inputs);
         inputs.extend((!self.proposals.is_empty()).then(|| Input::Propose(std::mem::take(&mut self.proposals))));
         inputs.extend((!self.reads.is_empty()).then(|| Input::Read(std::mem::take(&mut self.reads))));
@@ -187,17 +217,21 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
 
     /// Gives Raft one input and carries out all that follows.
     pub(super) fn step(&mut self, now: Now, input: Input<Message>, events: &mut Vec<Event>) {
+        if let Input::Receive { message, .. } = &input {
+            self.target = self.target.or_else(|| <Raft as Native>::leader_commit(message));
+        }
         let (mut effects, mut input) = (std::mem::take(&mut self.effects), Some(input));
         while let Some(next) = input.take().filter(|_| self.broken.is_none()) {
             self.raft.step(now, next, &mut effects);
             let (before, mut results) = (self.applied, Vec::new());
-            let done = effects.drain().try_for_each(|effect| self.execute(effect, &mut results, events));
+            let done = effects.drain().try_for_each(|effect| self.execute(now.mono, effect, &mut results, events));
             match done {
                 Ok(()) => input = (self.applied != before).then_some(Input::Applied { through: self.applied, results }),
                 Err(fact) => self.halt(fact),
             }
         }
         self.effects = effects;
+        self.tally.look(&self.raft);
     }
 
     fn on_written(&mut self, now: Now, events: &mut Vec<Event>) {
@@ -218,6 +252,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
     /// The error is the invariant that does not hold.
     fn execute(
         &mut self,
+        now: Mono,
         effect: EffectOf<Raft>,
         results: &mut Vec<Applied>,
         events: &mut Vec<Event>,
@@ -233,23 +268,33 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             Effect::Write(write) => self.writes.push(write),
             Effect::Apply { from, .. } if from != self.applied.next() => return Err("entries are applied in order"),
             Effect::Apply { through, .. } => {
+                // Only a leader's own entries have clients. A start applies the whole log at once, and its results
+                // could be larger than the log.
+                let own_term = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
                 while self.applied < through {
                     let entry = self.raft.log().get(self.applied.next()).ok_or("an entry to apply is in the log")?;
-                    results.extend(self.machine.apply(entry));
+                    results.extend(self.machine.apply(entry).filter(|_| Some(entry.term) == own_term));
                     self.applied = entry.index;
                 }
             }
             Effect::Snapshot { .. } => self.begin_snapshot(),
-            Effect::Restore { index } => self.restore(index)?,
+            Effect::Restore { index } => {
+                self.tally.counters.snapshots += 1;
+                self.restore(index)?;
+            }
             Effect::Project { .. } => return Err("a group has no edges"),
             Effect::Read { index, .. } if index > self.applied => {
                 return Err("a read waits until its index is applied");
             }
             Effect::Read { request, how, .. } => {
+                self.tally.counters.reads += 1;
                 let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
                 events.push(Event::Answer(self.id, request.client, request.number, outcome));
             }
-            Effect::Answer { client, number, outcome } => events.push(Event::Answer(self.id, client, number, outcome)),
+            Effect::Answer { client, number, outcome } => {
+                self.tally.on_answer(now, (client, number), &outcome);
+                events.push(Event::Answer(self.id, client, number, outcome));
+            }
             Effect::AnswerOperator(answer) => events.push(Event::Operator(self.id, answer)),
             Effect::Broken(fact) => return Err(fact),
             Effect::Note(_) => {}

@@ -6,9 +6,10 @@
 //! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
 //! the [`Event`]s. One turn makes one write for each group, however many proposals it has. Read `group` next.
 //!
-//! Left out: records for the page, edges, metrics, and the repair of a damaged log from a peer.
+//! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
 mod group;
+mod tally;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use crate::config::NodeConfig;
 use crate::daemon::{self, DaemonError};
 use crate::disk::DiskSettings;
 use crate::node::StartError;
+use crate::observed::Reading;
 use crate::peers::Peers;
 use crate::store::Store;
 pub use group::Group;
@@ -172,6 +174,12 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         Duration::from_micros(oldest.map_or(0, |since| (self.clock.now().mono - since).0))
     }
 
+    /// A replica for metrics and health checks, under this name.
+    pub(crate) fn read(&self, id: GroupId, name: String) -> Option<Reading> {
+        let group = self.groups.get(&id)?;
+        Some(Reading { group: Some(name), now: group.observe(self.clock.now().mono), disk: group.disk().clone() })
+    }
+
     /// Queues proposals, reads or an operator's request for the next turn. Returns `false` if the group is not here.
     pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) -> bool {
         self.work.notify_one();
@@ -218,7 +226,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         for (id, group) in &mut self.groups {
             group.turn(self.clock.now(), events);
             for (to, message) in group.outgoing.drain(..) {
-                send(&self.peers, to, &(FOR_GROUP, id, message));
+                group.tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));
             }
         }
     }

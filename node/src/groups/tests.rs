@@ -15,15 +15,17 @@ use crate::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 
-/// All commands, one after the other.
+/// All commands, one after the other. Then its last result, and how many results were still held at the next command.
 #[derive(Clone, Debug, Default)]
-struct Tape(Vec<u8>);
+struct Tape(Vec<u8>, Option<Bytes>, usize);
 
 impl Machine for Tape {
     fn apply(&mut self, entry: &Entry) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
             self.0.extend(&entry.payload);
-            Applied { index: entry.index, client: entry.client, number: entry.number, result: Bytes::new() }
+            self.2 += usize::from(self.1.as_ref().is_some_and(|last| !last.is_unique()));
+            let result = self.1.insert(vec![0].into()).clone();
+            Applied { index: entry.index, client: entry.client, number: entry.number, result }
         })
     }
 
@@ -156,6 +158,24 @@ async fn groups_keep_their_own_states_through_snapshots_and_restarts() {
             groups.close().await;
         }
         (0..3).filter(|_| restart).for_each(|node| site.start(node));
+    }
+}
+
+#[tokio::test]
+async fn a_start_keeps_no_results_of_old_entries() {
+    let (mut site, id) = (Site::new(), GROUPS[0]);
+    site.configs.iter_mut().for_each(|config| config.consensus.snapshot_threshold = None);
+    (0..2).for_each(|node| site.start(node));
+    for byte in 1..=3 {
+        site.write(id, byte).await;
+    }
+    for groups in std::mem::take(&mut site.nodes).into_values() {
+        groups.close().await;
+    }
+    (0..2).for_each(|node| site.start(node));
+    for node in 0..2 {
+        site.holds(node, id, &[1, 2, 3]).await;
+        assert_eq!(site.group(node, id).machine().2, 0);
     }
 }
 

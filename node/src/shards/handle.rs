@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::LogIndex;
 use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Move, Mover, Off, Query, Question, Usage, Write};
 use quorumscope_federation::types::{decode, encode};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::life::{Control, Kind, Told};
 use crate::clock::Clock;
+use crate::observed::Reading;
 
 /// The pause before a refused request goes again.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -30,12 +31,11 @@ pub(crate) struct Handle {
 }
 
 /// A group as this node sees it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Status {
     pub id: GroupId,
-    pub leader: Option<NodeId>,
     pub usage: Usage,
-    pub syncs: u64,
+    pub reading: Reading,
 }
 
 /// Why a request has no answer. It has not happened, unless its outcome is unknown.

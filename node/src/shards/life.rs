@@ -205,10 +205,9 @@ impl Life {
     }
 
     fn status(&self) -> Vec<Status> {
-        let of = |id| {
-            let group = self.groups.get(number(id))?;
-            let (leader, usage, syncs) = (group.raft().leader(), group.machine().usage(), group.disk().usage().syncs);
-            Some(Status { id, leader, usage, syncs })
+        let of = |id: GroupId| {
+            let usage = self.groups.get(number(id))?.machine().usage();
+            Some(Status { id, usage, reading: self.groups.read(number(id), id.to_string())? })
         };
         groups_of(self.node, self.shards).filter_map(of).collect()
     }

@@ -3,8 +3,7 @@
 //! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
 //! state machines are those of `quorumscope_federation::shard`. `docs/shards.md` explains it to operators.
 //!
-//! `life` is the event loop, and `handle` asks it. Left out: changing the members or the number of groups, backups, and
-//! metrics.
+//! `life` is the event loop, and `handle` asks it. Left out: changing the members or the number of groups, and backups.
 
 mod handle;
 mod life;
@@ -23,7 +22,7 @@ use crate::groups::{self, Groups};
 use crate::peers::Peers;
 use crate::store::{Store as _, StoreError};
 use crate::{api, random_seed};
-pub(crate) use handle::{Failed, Handle};
+pub(crate) use handle::{Failed, Handle, Status};
 use life::Life;
 
 /// Each of up to 66 stores keeps a spare segment and a reserve.

@@ -81,7 +81,7 @@ impl Exporter {
         }
         if with_metrics && let Some(now) = self.context.node.observe().await {
             let times = (self.started_us, unix_now_us());
-            let metrics: Vec<_> = self.meter.read(&self.context, &now).iter().map(|row| metric(row, times)).collect();
+            let metrics: Vec<_> = self.meter.read(&self.context, now).iter().map(|row| metric(row, times)).collect();
             let scopes = json!([{ "scope": scope, "metrics": metrics }]);
             let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
             self.post("/v1/metrics", &body).await?;
@@ -139,17 +139,19 @@ fn metric(metric: &Metric, (start_us, now_us): (u64, u64)) -> Json {
         point["timeUnixNano"] = nanos(now_us).into();
         point
     };
+    let labelled = |label: &str, values: &[(String, f64)]| {
+        let points = values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
+        points.map(point).collect()
+    };
+    let sum = |points: Vec<Json>| {
+        ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
+    };
+    let gauge = |points: Vec<Json>| ("gauge", json!({ "dataPoints": points }));
     let (kind, data) = match &metric.value {
-        Value::Counter(value) => {
-            let points = [point(json!({ "asDouble": value }))];
-            ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
-        }
-        Value::Gauge(value) => ("gauge", json!({ "dataPoints": [point(json!({ "asDouble": value }))] })),
-        Value::Gauges(label, values) => {
-            let points =
-                values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
-            ("gauge", json!({ "dataPoints": points.map(point).collect::<Vec<_>>() }))
-        }
+        Value::Counter(value) => sum(vec![point(json!({ "asDouble": value }))]),
+        Value::Gauge(value) => gauge(vec![point(json!({ "asDouble": value }))]),
+        Value::Counters(label, values) => sum(labelled(label, values)),
+        Value::Gauges(label, values) => gauge(labelled(label, values)),
         Value::Latency(counts, sum) => {
             let histogram = json!({
                 "count": counts.iter().sum::<u64>().to_string(),

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 
 use super::Api;
 use crate::api::admin::Named;
-use crate::api::auth;
 use crate::api::body::{self, Response};
 use crate::api::problem::Problem;
 use crate::federation::{self, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
@@ -109,19 +108,16 @@ impl Api {
 
     /// A client that may call an agent may see it. It needs the last record to begin a session.
     pub(super) async fn show(&self, by: &Capability, id: &str) -> Result<Response, Problem> {
+        check_name(by, id)?;
         self.catch_up().await?;
-        let id = id.to_owned();
+        let (by, id) = (by.clone(), id.to_owned());
         let shown = self.look(move |life, cluster| {
-            let (id, agent) = find(cluster, &id)?;
+            let (id, agent) = find_for(&by, cluster, &id)?;
             let mut shown = describe((id, agent));
             shown["record"] = life.last_record(id).0.into();
-            Ok((shown, agent.spec.name.clone()))
+            Ok(shown)
         });
-        let (shown, name) = shown.await?;
-        if !by.allows(Operation::Admin, "") && !by.allows(Operation::Set, &name) {
-            auth::permit(by, Operation::Get, &name)?;
-        }
-        Ok(body::json(&shown))
+        Ok(body::json(&shown.await?))
     }
 
     pub(super) async fn why(&self, id: &str) -> Result<Response, Problem> {
@@ -189,6 +185,23 @@ pub(super) fn find<'a>(cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a A
     found.ok_or_else(no_agent)
 }
 
+/// Like [`find`], but an agent that the client may not see does not exist.
+pub(super) fn find_for<'a>(by: &Capability, cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+    find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
+}
+
+/// Refuses a name outside the client's token, whether or not an agent has it. An id tells no name.
+pub(super) fn check_name(by: &Capability, id: &str) -> Result<(), Problem> {
+    if number(id).is_some() || may_see(by, id) {
+        return Ok(());
+    }
+    Err(Problem::forbidden("this token does not cover agents of this name; use one that allows get or set on it"))
+}
+
+fn may_see(by: &Capability, name: &str) -> bool {
+    [Operation::Admin, Operation::Set, Operation::Get].into_iter().any(|operation| by.allows(operation, name))
+}
+
 pub(super) fn no_agent() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-agent", "no running agent has this name or id; list the agents")
 }
@@ -197,19 +210,22 @@ fn number(id: &str) -> Option<AgentId> {
     id.strip_prefix('a')?.parse().ok().map(AgentId)
 }
 
-fn describe((id, agent): (AgentId, &Agent)) -> Value {
-    let nodes = |role| agent.nodes(role).map(|node| node.to_string());
-    let state = match (agent.holder(), agent.moving) {
+pub(super) fn state(agent: &Agent) -> &'static str {
+    match (agent.holder(), agent.moving) {
         _ if agent.ended => "ended",
         (None, _) => "pending",
         (Some(_), Some(_)) => "moving",
         (Some(_), None) => "placed",
-    };
+    }
+}
+
+fn describe((id, agent): (AgentId, &Agent)) -> Value {
+    let nodes = |role| agent.nodes(role).map(|node| node.to_string());
     json!({
         "id": id.to_string(),
         "name": agent.spec.name,
         "program": agent.spec.program,
-        "state": state,
+        "state": state(agent),
         "epoch": agent.epoch,
         "host": nodes(Role::Holder).next(),
         "standbys": nodes(Role::Standby).collect::<Vec<_>>(),

@@ -73,13 +73,14 @@ impl Sessions {
 
 impl Api {
     pub(super) async fn call(&self, by: &Capability, id: &str, body: Incoming) -> Result<Response, Problem> {
+        agents::check_name(by, id)?;
         let (text, _charge) = self.bodies.read(body, MAX_BODY_BYTES, self.limits.stall).await?;
         let call: Call = body::parse(&text, SHAPE)?;
         let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
-        let (agent, name, last) = match self.running(id).await {
+        let (agent, name, last) = match self.running(by, id).await {
             Err(problem) if problem.code() == "no-agent" => {
                 self.catch_up().await?;
-                self.running(id).await
+                self.running(by, id).await
             }
             found => found,
         }?;
@@ -115,15 +116,18 @@ impl Api {
                     "the session has expired, and the request may have run; begin anew from the agent's record";
                 Err(Problem::new(StatusCode::GONE, "session-expired", detail))
             }
+            Reply::Outdated => {
+                Err(Problem::conflict("forgotten", "the session has run a later request; use a higher number"))
+            }
             Reply::TooLarge => Err(Problem::too_large("a request", MAX_MESSAGE_BYTES)),
             Reply::Overloaded | Reply::Elsewhere(_) => Err(Problem::busy("too many requests wait for this agent")),
         }
     }
 
     /// An agent's id, name and last record, as this node's replicas know them.
-    async fn running(&self, id: &str) -> Result<(AgentId, String, Seq), Problem> {
-        let id = id.to_owned();
-        let found = self.look(move |life, cluster| match agents::find(cluster, &id)? {
+    async fn running(&self, by: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
+        let (by, id) = (by.clone(), id.to_owned());
+        let found = self.look(move |life, cluster| match agents::find_for(&by, cluster, &id)? {
             (_, agent) if agent.ended => Err(agents::no_agent()),
             (id, agent) => Ok((id, agent.spec.name.clone(), life.last_record(id))),
         });

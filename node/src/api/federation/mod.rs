@@ -6,6 +6,7 @@
 mod agents;
 mod call;
 mod nodes;
+mod watch;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -25,11 +26,13 @@ use tokio::sync::Semaphore;
 
 use super::body::{self, Budget, Response};
 use super::connections::{self, Activity, Service};
+use super::metrics::Metrics;
 use super::problem::Problem;
 use super::{Limits, REQUEST_TIMEOUT, admin, auth, route};
 use crate::config::{NodeConfig, Role};
 use crate::federation::{CLUSTER, Handle, Life};
 use crate::groups::GroupId;
+use crate::observed::Counters;
 use crate::peers::Peers;
 use crate::propose::ProposeError;
 use crate::token::{Capability, Operation};
@@ -40,7 +43,9 @@ enum Route {
     Show,
     Status,
     Join,
+    Health,
     Ready,
+    Metrics,
     Document,
     Admin(Admin),
 }
@@ -61,12 +66,14 @@ enum Admin {
 }
 
 /// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 16] = [
+const OPERATIONS: [(&str, &str, Route); 18] = [
     ("POST", "/federation/agents/{id}/call", Route::Call),
     ("GET", "/federation/agents/{id}", Route::Show),
     ("GET", "/federation/status", Route::Status),
     ("POST", "/federation/join", Route::Join),
+    ("GET", "/health", Route::Health),
     ("GET", "/ready", Route::Ready),
+    ("GET", "/metrics", Route::Metrics),
     ("GET", "/openapi.json", Route::Document),
     ("GET", "/federation/agents", Route::Admin(Admin::List)),
     ("POST", "/federation/agents", Route::Admin(Admin::Spawn)),
@@ -95,6 +102,9 @@ pub(super) struct Api {
     sessions: Mutex<call::Sessions>,
     /// One uploaded program compiles at a time.
     compiler: Semaphore,
+    metrics: Metrics,
+    /// Calls to agents. An answered one counts as committed.
+    calls: Mutex<Counters>,
 }
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
@@ -113,7 +123,8 @@ pub(crate) async fn serve(
     let (limits, votes) = (Limits::default(), config.cluster.with_role(Role::Voter).contains(&config.node.id));
     let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
     let sessions = Mutex::new(call::Sessions::new(seed));
-    let api = Api { config, genesis, votes, peers, life, limits, tokens, bodies, sessions, compiler };
+    let (metrics, calls) = (Metrics::new(), Mutex::default());
+    let api = Api { config, genesis, votes, peers, life, limits, tokens, bodies, sessions, compiler, metrics, calls };
     match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
 }
 
@@ -121,17 +132,19 @@ impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
         let answer = self.dispatch(activity, &head, body).await;
-        answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
+        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
     }
 
     async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
         let (route, id) = route::find(&OPERATIONS, &head.method, head.uri.path())?;
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Call => self.call(&*capability()?, id, body).await,
+            Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
             Route::Show => self.show(&*capability()?, id).await,
             Route::Status => self.status(&*capability()?).await,
             Route::Join => self.join(body).await,
+            Route::Health => Ok(self.health().await),
+            Route::Metrics => self.metrics().await,
             Route::Ready => match self.with(|life| life.clock.now().mono < life.node.lease_end()).await? {
                 true => Ok(body::json(&json!({ "ready": true }))),
                 false => Err(Problem::unavailable("not-ready", "the node has no lease from the cluster group")),
@@ -242,7 +255,7 @@ fn the_document_lists_the_routers_operations_and_which_need_a_token() {
     for (method, path, route) in OPERATIONS {
         let operation = &document["paths"][path][method.to_lowercase()];
         assert!(operation["responses"]["200"].is_object(), "{method} {path}");
-        let is_open = matches!(route, Route::Join | Route::Ready | Route::Document);
+        let is_open = matches!(route, Route::Join | Route::Health | Route::Ready | Route::Metrics | Route::Document);
         assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{Command, Health, Refusal, Role};
-use quorumscope_federation::join::{Departure, MAX_TOKEN_LIFE, Permissions, Roster};
+use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
+use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions, Roster};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{Kind, Resources};
 use serde::Deserialize;
@@ -68,20 +68,12 @@ impl Api {
             }
             let nodes = cluster.roster.members().iter().map(|(node, admission)| {
                 let profile = admission.applicant.profile;
-                let health = match cluster.members.get(node).map(|member| member.health) {
-                    _ if admission.quarantined => "quarantined",
-                    _ if admission.departure == Some(Departure::Left) => "left",
-                    Some(Health::Up) if admission.departure.is_some() => "leaving",
-                    Some(Health::Up) => "up",
-                    Some(Health::Suspect(..)) => "suspect",
-                    Some(Health::Down) | None => "down",
-                };
                 let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
                 json!({
                     "node": node.to_string(),
                     "zone": zones.iter().find(|name| federation::zone(name) == profile.zone),
                     "votes": profile.kind == Kind::Voter,
-                    "health": health,
+                    "health": health(cluster, *node, admission),
                     "api": peers.api_of(*node),
                     "agents": held,
                     "copies": copies,
@@ -152,6 +144,17 @@ impl Api {
             }
         }
         Ok(body::json(&json!({ "node": node.to_string() })))
+    }
+}
+
+pub(super) fn health(cluster: &Cluster, node: NodeId, admission: &Admission) -> &'static str {
+    match cluster.members.get(&node).map(|member| member.health) {
+        _ if admission.quarantined => "quarantined",
+        _ if admission.departure == Some(Departure::Left) => "left",
+        Some(Health::Up) if admission.departure.is_some() => "leaving",
+        Some(Health::Up) => "up",
+        Some(Health::Suspect(..)) => "suspect",
+        Some(Health::Down) | None => "down",
     }
 }
 

@@ -20,12 +20,15 @@ use tokio::time::{Instant, timeout_at};
 
 use super::body::{self, Budget, Response};
 use super::connections::{self, Activity, Service};
+use super::health::{self, Checks};
+use super::metrics::Metrics;
 use super::problem::Problem;
 use super::{Limits, REQUEST_TIMEOUT, auth, route};
 use crate::config::NodeConfig;
 use crate::peers::Peers;
 use crate::propose::ProposeError;
-use crate::shards::{Failed, Handle};
+use crate::shards::{Failed, Handle, Status};
+use crate::telemetry::metrics::{Metric, gauge};
 use crate::token::Operation;
 
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +38,9 @@ enum Route {
     Split,
     Move,
     Map,
+    Health,
     Ready,
+    Metrics,
     Document,
 }
 
@@ -43,7 +48,7 @@ enum Route {
 const KEYS: [&str; 3] = ["/kv/{key}", "/global/{key}", "/local/{key}"];
 
 /// Method, path and route of each operation. The first three stand for all of [`KEYS`].
-const OPERATIONS: [(&str, &str, Route); 9] = [
+const OPERATIONS: [(&str, &str, Route); 11] = [
     ("PUT", KEYS[0], Route::Key(Operation::Set)),
     ("GET", KEYS[0], Route::Key(Operation::Get)),
     ("DELETE", KEYS[0], Route::Key(Operation::Delete)),
@@ -51,7 +56,9 @@ const OPERATIONS: [(&str, &str, Route); 9] = [
     ("POST", "/shards/split", Route::Split),
     ("POST", "/shards/move", Route::Move),
     ("GET", "/shards", Route::Map),
+    ("GET", "/health", Route::Health),
     ("GET", "/ready", Route::Ready),
+    ("GET", "/metrics", Route::Metrics),
     ("GET", "/openapi.json", Route::Document),
 ];
 
@@ -60,6 +67,9 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let (mut document, mut shared) = (parse(include_str!("openapi.json")), parse(route::DOCUMENT));
     for path in &KEYS[1..] {
         document["paths"][path] = document["paths"][KEYS[0]].clone();
+    }
+    for path in ["/health", "/metrics"] {
+        document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
         shared["components"]["responses"][name] = document["components"]["responses"][name].take();
@@ -89,6 +99,7 @@ pub(super) struct Api {
     limits: Limits,
     tokens: auth::Tokens,
     bodies: Budget,
+    metrics: Metrics,
 }
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
@@ -99,7 +110,7 @@ pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peer
     };
     let limits = Limits::default();
     let (tokens, bodies) = (auth::Tokens::default(), Budget::new(limits.body_bytes));
-    let api = Api { config, peers, life, limits, tokens, bodies };
+    let api = Api { config, peers, life, limits, tokens, bodies, metrics: Metrics::new() };
     match connections::accept(listener, tls, Service::Shards(Arc::new(api)), limits).await {}
 }
 
@@ -107,7 +118,7 @@ impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
         let answer = self.dispatch(activity, &head, body).await;
-        answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
+        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
     }
 
     async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
@@ -134,10 +145,14 @@ impl Api {
                 self.map().await
             }
             Route::Map => self.map().await,
-            Route::Ready => match self.life.status().await?.iter().find(|group| group.leader.is_none()) {
-                None => Ok(body::json(&json!({ "ready": true }))),
-                Some(group) => Err(Problem::unavailable("not-ready", format!("{} has no leader", group.id))),
-            },
+            Route::Health => Ok(self.health().await),
+            Route::Metrics => self.metrics().await,
+            Route::Ready => {
+                match self.life.status().await?.iter().find(|group| group.reading.now.status.leader.is_none()) {
+                    None => Ok(body::json(&json!({ "ready": true }))),
+                    Some(group) => Err(Problem::unavailable("not-ready", format!("{} has no leader", group.id))),
+                }
+            }
             Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
         }
     }
@@ -179,12 +194,36 @@ impl Api {
         Ok(())
     }
 
+    async fn health(&self) -> Response {
+        let readings = self.life.status().await.ok().map(|all| Vec::from_iter(all.into_iter().map(|it| it.reading)));
+        health::page(readings.map(|readings| Checks::of(&self.config, &self.peers, &readings)))
+    }
+
+    #[rustfmt::skip]
+    async fn metrics(&self) -> Result<Response, Problem> {
+        let (groups, (_, map)) = (self.life.status().await?, self.life.map.borrow().clone());
+        let (mut readings, mut all) = (Vec::new(), Metric::all(None, [
+            ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
+            ("consensus.shard.moves", "", "Moves of ranges under way.", gauge(map.moves().len() as u64)),
+        ]));
+        for Status { usage, reading, .. } in groups {
+            all.extend(Metric::all(reading.group.as_deref(), [
+                ("consensus.shard.keys", "", "Keys of the group.", gauge(usage.keys)),
+                ("consensus.shard.size", "By", "Its keys and values, as its limit counts them.", gauge(usage.bytes)),
+            ]));
+            readings.push(reading);
+        }
+        all.extend(self.metrics.meter.replicas(&self.peers, &readings));
+        Ok(self.metrics.page(all))
+    }
+
     /// This node's replicas may be behind.
     async fn map(&self) -> Result<Response, Problem> {
         let groups = self.life.status().await?.into_iter().map(|group| {
-            let (name, leader) = (group.id.to_string(), group.leader.map(|leader| leader.to_string()));
-            let (keys, bytes) = (group.usage.keys, group.usage.bytes);
-            json!({ "name": name, "leader": leader, "keys": keys, "bytes": bytes, "syncs": group.syncs })
+            let (name, leader) =
+                (group.id.to_string(), group.reading.now.status.leader.map(|leader| leader.to_string()));
+            let (keys, bytes, syncs) = (group.usage.keys, group.usage.bytes, group.reading.disk.usage().syncs);
+            json!({ "name": name, "leader": leader, "keys": keys, "bytes": bytes, "syncs": syncs })
         });
         let (applied, map) = self.life.map.borrow().clone();
         let range = |(range, group): (Range, GroupId)| {
@@ -229,7 +268,7 @@ fn the_document_lists_the_routers_operations_and_each_reference_has_a_target() {
     for (method, path, route) in OPERATIONS {
         let operation = &document["paths"][path][method.to_lowercase()];
         assert!(operation["responses"]["200"].is_object(), "{method} {path}");
-        let is_open = matches!(route, Route::Map | Route::Ready | Route::Document);
+        let is_open = matches!(route, Route::Map | Route::Health | Route::Ready | Route::Metrics | Route::Document);
         assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
     }
     for reference in DOCUMENT.split(r##""$ref":"#"##).skip(1).filter_map(|rest| rest.split('"').next()) {

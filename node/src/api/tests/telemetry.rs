@@ -54,6 +54,8 @@ async fn prometheus_and_a_collector_get_the_same_metrics_and_the_collector_gets_
         assert_eq!(count, value("consensus_proposals_committed_total"));
 
         let mut missing: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
+        // The exporter reads the node, and not its API.
+        missing.retain(|line| !line.starts_with("consensus_api_"));
         let (mut root, mut spans) = (None, Vec::new());
         let is_child =
             |root: &Value, span: &Value| span["parentSpanId"] == root["spanId"] && span["traceId"] == root["traceId"];

@@ -8,6 +8,7 @@ use quorumscope_tests::federation::{self, Caller, agent, status};
 use serde_json::{Value, json};
 
 use super::binary;
+use super::monitoring::{await_health, await_series};
 
 /// Its logs are short, so a restart reads snapshots.
 fn launch(nodes: u16) -> Cluster {
@@ -89,6 +90,7 @@ fn a_node_whose_disk_hangs_loses_its_agents() {
     let mut counter = Caller::new(&cluster, "counter", "s", slow.into());
     cluster.inject(slow, &json!({ "disk_hangs": true }));
     eventually("another node answers", || (number(&counter.increment()["host"]) != Some(slow)).then_some(()));
+    await_health(&cluster, slow, 503, &[("consensus", "critical")]);
 }
 
 #[test]
@@ -106,6 +108,9 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
             let reply = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
             reply.ok().filter(|reply| reply.status == 307)
         });
+
+        await_health(&cluster, node, 200, &[("consensus", "healthy"), ("connectivity", "healthy")]);
+        await_series(&cluster, node, &[("consensus_federation_copies", 1.0..=1.0)]);
 
         insist(&cluster, &format!("federation {command} n{node}"));
         assert!(!cluster.await_exit(node).success());
@@ -152,8 +157,18 @@ fn a_token_reaches_only_its_own_agents_and_sessions() {
     cluster.token = cluster.run("keys token --dir cluster --subject app --allow set --prefix app-").trim().into();
     let answer: Value = Caller::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
     assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
+    let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;
+    let earlier = cluster.insist("POST /federation/agents/app-1/call", "", earlier);
+    assert_eq!((earlier.status, earlier.text("code").as_deref()), (409, Some("forgotten")));
+    // The id of `other` is a2. The token learns nothing about it.
+    for (known, unknown, status) in [("other", "nobody", 403), ("a2", "a3", 404)] {
+        for request in ["GET /federation/agents/ID", "POST /federation/agents/ID/call"] {
+            let [known, unknown] = [known, unknown].map(|id| cluster.insist(&request.replace("ID", id), "", "{}"));
+            assert_eq!((known.status, &known), (status, &unknown), "{request}");
+        }
+    }
+    assert_eq!(cluster.insist("GET /federation/agents/a1", "", "").text("name").as_deref(), Some("app-1"));
     for (request, body) in [
-        ("POST /federation/agents/other/call", "{}"),
         ("POST /federation/agents/app-1/call", r#"{"read":true}"#),
         ("POST /federation/agents/app-1/migrate", "{}"),
         ("POST /federation/invitations", "{}"),

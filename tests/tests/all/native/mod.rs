@@ -5,6 +5,7 @@
 mod chaos;
 mod federation;
 mod logs;
+mod monitoring;
 mod operations;
 mod shards;
 mod shipped;

@@ -1,0 +1,160 @@
+//! Metrics and health of a federation and of a sharded cluster, while their processes die.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use quorumscope_tests::cluster::{Cluster, Plan, number};
+use quorumscope_tests::federation::{self, Caller, agent, ask};
+use quorumscope_tests::http::{Connection, Reply, metric};
+use quorumscope_tests::{PATIENCE, eventually};
+use serde_json::json;
+
+use super::{binary, raft};
+
+const NONE: RangeInclusive<f64> = 0.0..=0.0;
+const ONE: RangeInclusive<f64> = 1.0..=1.0;
+const SOME: RangeInclusive<f64> = f64::MIN_POSITIVE..=f64::MAX;
+
+/// Neither page needs a token.
+fn get(cluster: &Cluster, node: u16, path: &str) -> Option<Reply> {
+    Connection::new(cluster.site.port + node, "", PATIENCE).ask(&format!("GET {path}"), "").ok()
+}
+
+/// Waits until one scrape has each series within its range, and returns that scrape.
+#[track_caller]
+pub fn await_series(cluster: &Cluster, node: u16, all: &[(&str, RangeInclusive<f64>)]) -> String {
+    eventually(&format!("n{node} reports {all:?}"), || {
+        let text = get(cluster, node, "/metrics")?.body;
+        all.iter().all(|(name, range)| metric(&text, name).is_some_and(|it| range.contains(&it))).then_some(text)
+    })
+}
+
+/// Waits until `/health` has this status, and these checks have these levels.
+#[track_caller]
+pub fn await_health(cluster: &Cluster, node: u16, status: u16, checks: &[(&str, &str)]) {
+    eventually(&format!("n{node} answers {status} with {checks:?}"), || {
+        let health = get(cluster, node, "/health").filter(|reply| reply.status == status)?.json();
+        checks.iter().all(|(check, level)| health["checks"][check]["status"] == *level).then_some(())
+    });
+}
+
+/// Prometheus refuses a page that repeats a head or a series. docs/monitoring.md must explain each metric.
+fn assert_well_formed(text: &str) {
+    let (mut seen, docs) = (BTreeSet::new(), include_str!("../../../../docs/monitoring.md"));
+    for (start, _) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
+        assert!(seen.insert(start), "{start} is there twice");
+        let name = start.strip_prefix("# TYPE ").filter(|name| !name.starts_with("consensus_proposals"));
+        assert!(name.is_none_or(|name| docs.contains(name)), "the documentation lacks {start}");
+    }
+}
+
+#[test]
+fn a_federations_metrics_and_health_follow_a_move_and_the_death_of_two_voters() {
+    let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
+    ask(&cluster, "POST /federation/agents", &json!({ "name": "counter", "program": "counter" }));
+    eventually("a move has ended", || {
+        let _ = cluster.try_run("agent migrate counter");
+        let text = get(&cluster, 1, "/metrics")?.body;
+        metric(&text, r#"consensus_federation_migrations_total{stage="done"}"#).filter(|done| *done > 0.0)
+    });
+    let mut at_n1 = cluster.connect(1, PATIENCE);
+    eventually("n1 passes a call on", || {
+        at_n1.ask("POST /federation/agents/counter/call", "{}").ok().filter(|reply| reply.status == 200)
+    });
+    assert_eq!(get(&cluster, 1, "/federation/status").unwrap().status, 401);
+    await_health(
+        &cluster,
+        1,
+        200,
+        &[("consensus", "healthy"), ("replication", "healthy"), ("connectivity", "healthy")],
+    );
+    let calm = [
+        ("consensus_has_leader", 3.0..=3.0),
+        (r#"consensus_commit_index{group="data"}"#, SOME),
+        (r#"consensus_view_changes_total{group="programs"}"#, SOME),
+        ("consensus_federation_lease_seconds", SOME),
+        ("consensus_federation_phi_max", 0.0..=7.9),
+        (r#"consensus_federation_nodes{health="up"}"#, 3.0..=3.0),
+        (r#"consensus_federation_agents{state="placed"}"#, ONE),
+        (r#"consensus_federation_migrations_total{stage="begun"}"#, SOME),
+        ("consensus_federation_calls_total", SOME),
+        ("consensus_federation_call_latency_seconds_count", ONE),
+        (r#"consensus_api_errors_total{status="401"}"#, ONE),
+    ];
+    assert_well_formed(&await_series(&cluster, 1, &calm));
+
+    let host = eventually("the agent has a host", || number(&agent(&cluster, "counter")["host"]));
+    let [watcher, last] = cluster.others(host)[..] else { panic!("there are three voters") };
+    cluster.kill(&[host]);
+    Caller::new(&cluster, "counter", "s", 0).call(json!({}));
+    ask(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }));
+    let one_lost = [
+        (r#"consensus_federation_nodes{health="down"}"#, ONE),
+        (r#"consensus_federation_nodes{health="up"}"#, 2.0..=2.0),
+        (r#"consensus_federation_suspicions_total{stage="confirmed"}"#, SOME),
+        (r#"consensus_federation_agents{state="pending"}"#, ONE),
+        ("consensus_peer_connected", ONE),
+    ];
+    await_series(&cluster, watcher, &one_lost);
+    await_health(
+        &cluster,
+        watcher,
+        200,
+        &[("consensus", "healthy"), ("connectivity", "warning"), ("capacity", "warning")],
+    );
+
+    cluster.kill(&[last]);
+    let alone = [
+        ("consensus_has_leader", NONE),
+        ("consensus_federation_lease_seconds", NONE),
+        ("consensus_federation_phi_max", 15.0..=15.0),
+        ("consensus_rpc_failures_total", SOME),
+    ];
+    await_series(&cluster, watcher, &alone);
+    await_health(&cluster, watcher, 503, &[("consensus", "critical"), ("connectivity", "critical")]);
+
+    // It applies the move again, and must not count it.
+    cluster.start(last);
+    let again = [
+        (r#"consensus_federation_agents{state="pending"}"#, ONE),
+        (r#"consensus_federation_migrations_total{stage="begun"}"#, NONE),
+    ];
+    await_series(&cluster, last, &again);
+}
+
+#[test]
+fn a_sharded_nodes_metrics_and_health_follow_writes_and_the_death_of_its_peers() {
+    let mut cluster = Cluster::launch(Plan { shards: Some(2), ..raft() }.with("NODE_SEGMENT_BYTES", 65_536));
+    // The slot of "abc" is in g2.
+    assert_eq!(cluster.insist("PUT /kv/abc", "", "1").status, 200);
+    let mut at_n1 = cluster.connect(1, PATIENCE);
+    for request in ["PUT /local/abc", "GET /local/abc"] {
+        assert_eq!(at_n1.ask(request, "").unwrap().status, 200);
+    }
+    await_health(
+        &cluster,
+        1,
+        200,
+        &[("consensus", "healthy"), ("replication", "healthy"), ("connectivity", "healthy")],
+    );
+    let calm = [
+        ("consensus_has_leader", 4.0..=4.0),
+        ("consensus_shard_ranges", 2.0..=2.0),
+        (r#"consensus_shard_keys{group="g1"}"#, NONE),
+        (r#"consensus_shard_keys{group="g2"}"#, ONE),
+        (r#"consensus_role{group="local-n1",role="leader"}"#, ONE),
+        (r#"consensus_proposals_submitted_total{group="local-n1"}"#, SOME),
+        (r#"consensus_proposals_committed_total{group="local-n1"}"#, ONE),
+        (r#"consensus_commit_latency_seconds_bucket{group="local-n1",le="+Inf"}"#, ONE),
+        (r#"consensus_reads_total{group="local-n1"}"#, ONE),
+        ("consensus_proposals_pending", NONE),
+    ];
+    assert_well_formed(&await_series(&cluster, 1, &calm));
+
+    cluster.kill(&[2]);
+    await_health(&cluster, 1, 200, &[("consensus", "healthy"), ("connectivity", "warning")]);
+    cluster.kill(&[3]);
+    await_health(&cluster, 1, 503, &[("consensus", "critical"), ("connectivity", "critical")]);
+    let alone = [(r#"consensus_has_leader{group="local-n1"}"#, ONE), ("consensus_has_leader", ONE)];
+    await_series(&cluster, 1, &alone);
+}
