@@ -6,10 +6,11 @@
 //! - `life` is the event loop, and decides whose packets count.
 //! - `calls` carries a client's request to the agent's host and back.
 //! - `replica` has the state machines, and `programs` brings programs to the hosts.
-//! - `invitation` is what a joining node needs.
+//! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
 //! - `regions` decides what passes between a region and the global level.
 
 mod calls;
+mod figures;
 mod invitation;
 mod life;
 mod programs;
@@ -38,6 +39,7 @@ use crate::peers::Peers;
 use crate::store::{Store as _, StoreError};
 use crate::{Clock, api, random_seed};
 pub(crate) use calls::Answered;
+pub(crate) use figures::{Decided, Figures};
 pub(crate) use invitation::read_application;
 pub use invitation::{Invitation, NotAnInvitation};
 pub(crate) use life::{Handle, Life};
