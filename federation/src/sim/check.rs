@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
 use super::restraint::Restraint;
@@ -77,7 +78,7 @@ pub enum Invariant {
     #[error("moves by choice keep their limits")]
     Restraint,
     /// No leader takes back a change of the voters.
-    #[error("a group changes its members only while the log changes the voters")]
+    #[error("outside a change of the voters, each group has the voters that the log has decided")]
     Voters,
     /// A voter keeps its promises.
     #[error("a node that has lost its disk takes no part in a group")]
@@ -116,6 +117,8 @@ pub(super) struct Checker {
     /// The latest state that any replica has reached.
     pub cluster: Cluster,
     pub invited: BTreeSet<NodeId>,
+    /// The members that each group has last committed.
+    pub members: [Option<Membership>; 2],
     /// The first violation.
     pub broken: Option<(Invariant, String)>,
     /// For each group, the digest after each entry.
@@ -136,6 +139,7 @@ impl Checker {
             runtime,
             cluster,
             invited,
+            members: [None, None],
             broken: None,
             digests: Default::default(),
             owners,

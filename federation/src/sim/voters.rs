@@ -3,7 +3,7 @@
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
 
 use super::check::{Checker, Invariant};
 use super::draw::Dice;
@@ -89,14 +89,20 @@ pub(super) fn disk_lost() -> Script {
 }
 
 impl Checker {
-    /// A group's first replica has applied an entry. Its members change only while the log's voters do.
+    /// A group's first replica has applied an entry. Outside a change, each group must have the decided voters.
     pub fn check_members(&mut self, group: Group, entry: &Entry) {
-        let members = (entry.kind == EntryKind::Configuration).then(|| Membership::decode(&entry.payload)).flatten();
-        let (Some(members), voters) = (members, &self.cluster.voters) else { return };
-        let is_decided = voters.are_changing();
-        self.require(is_decided, Invariant::Voters, || {
-            let names: Vec<String> = members.voters.iter().map(NodeId::to_string).collect();
-            format!("the {group:?} group changes its voters to {}", names.join(" "))
+        if entry.kind == EntryKind::Configuration {
+            self.members[group as usize] = Membership::decode(&entry.payload);
+        }
+        let voters = &self.cluster.voters;
+        if voters.index == LogIndex::ZERO || voters.are_changing() {
+            return;
+        }
+        let decided = Membership::of(voters.wanted());
+        let other = self.members.iter().flatten().find(|members| **members != decided).cloned();
+        self.require(other.is_none(), Invariant::Voters, || {
+            let names: Vec<String> = other.unwrap_or_default().members().map(|node| node.to_string()).collect();
+            format!("a group has the members {}", names.join(" "))
         });
     }
 }

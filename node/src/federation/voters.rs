@@ -4,12 +4,15 @@
 //! decides each step of a change. This file passes the steps to the groups, and decides whose word counts.
 
 use quorumscope_core::protocol::Input;
-use quorumscope_core::types::{LogIndex, Mono, NodeId};
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 use quorumscope_federation::cluster::{Vote, Voters};
 use quorumscope_federation::node::{Message, counts_before_up};
 
 use super::life::{Life, Packet};
 use super::{CLUSTER, GROUPS};
+
+/// A node that has just started needs this long to reach the voters that it knows.
+const LOST_AFTER: Span = Span::from_secs(2);
 
 impl Life {
     /// Whether this node votes in the cluster group. Otherwise its replicas are empty or out of date.
@@ -41,11 +44,11 @@ impl Life {
         self.review_voters();
     }
 
-    /// A node believes a voter. If it has no lease and reaches no voter, all those that it knows may have been
-    /// replaced. Then it believes each certified node that it does not know to be in quarantine.
+    /// A node believes a voter. If it has long had no lease and reaches no voter, all those that it knows may have
+    /// been replaced. Then it believes each certified node that it does not know to be in quarantine.
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters) {
         let now = self.clock.now().mono;
-        let is_lost = || now >= self.node.lease_end() && self.connected_voter().is_none();
+        let is_lost = || now >= self.node.lease_end() + LOST_AFTER && self.connected_voter().is_none();
         let admission = self.cluster().and_then(|cluster| cluster.roster.members().get(&from));
         if self.voters.contains(&from) || admission.is_none_or(|it| !it.quarantined) && is_lost() {
             self.node.receive(now, from, Message::Voters(voters), &mut self.effects);
