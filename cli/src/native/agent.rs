@@ -59,6 +59,8 @@ enum Command {
         #[arg(long)]
         global: bool,
     },
+    /// Print one row for each name that has waiting or failed effects
+    Mailboxes,
     /// Move an agent, and wait until the move has ended
     Migrate {
         /// The agent's name or id
@@ -84,7 +86,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct Run {
-    /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue or cache
+    /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue, cache or relay
     program: String,
     /// The agent's name [default: the program's]
     #[arg(long)]
@@ -143,6 +145,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 let list = client.request(Method::GET, &on_level("/federation/agents", *global), "").await?;
                 if *json { format!("{list}\n") } else { rows(&list) }
             }
+            Command::Mailboxes => mailboxes(&client.request(Method::GET, "/federation/mailboxes", "").await?),
             Command::Migrate { agent, to, stop_start } => {
                 return migrate(&mut client, agent, to.as_deref(), *stop_start).await;
             }
@@ -220,7 +223,9 @@ async fn migrate(client: &mut Client, agent: &str, to: Option<&str>, stop_start:
 
 fn rows(list: &Value) -> String {
     let row = |agent: &Value| {
-        let mut cells = ["id", "name", "program", "state", "epoch", "host", "standbys"].map(|key| text(&agent[key]));
+        let mut cells =
+            ["id", "name", "program", "state", "epoch", "host", "standbys", "mailbox"].map(|key| text(&agent[key]));
+        cells[7] = waiting(&agent["mailbox"]);
         // Only the global level knows the name of a global agent.
         cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
         cells[4] =
@@ -229,7 +234,23 @@ fn rows(list: &Value) -> String {
         cells[2] = cells[2].chars().take(12).collect();
         cells
     };
-    table(["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS"], items(&list["agents"]).map(row))
+    table(["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"], items(&list["agents"]).map(row))
+}
+
+fn mailboxes(list: &Value) -> String {
+    let row = |it: &Value| [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), waiting(it), text(&it["fault"])];
+    table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row))
+}
+
+/// The number of waiting effects, and what is wrong with their mailbox.
+fn waiting(mailbox: &Value) -> String {
+    let parts = [
+        Some(text(&mailbox["waiting"])),
+        (mailbox["full"] == true).then(|| "full".into()),
+        mailbox["waits_for"].as_str().map(|name| format!("waits for {name}")),
+        mailbox["failed"].as_u64().filter(|failed| *failed > 0).map(|failed| format!("{failed} failed")),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 fn why(why: &Value) -> String {

@@ -73,6 +73,9 @@ impl Call {
     }
 }
 
+/// A program that is ready for one request, with its function `handle` and its exported memory.
+type Instance = (Store<Call>, TypedFunc<(), ()>, Option<Memory>);
+
 /// A runtime for WebAssembly programs.
 #[derive(Debug)]
 pub struct Wasm {
@@ -124,12 +127,7 @@ impl Wasm {
         Ok(())
     }
 
-    fn instantiate(
-        &self,
-        module: &Module,
-        state: State,
-        request: Bytes,
-    ) -> Result<(Store<Call>, TypedFunc<(), ()>, Option<Memory>), Error> {
+    fn instantiate(&self, module: &Module, state: State, request: Bytes) -> Result<Instance, Error> {
         let limits =
             StoreLimitsBuilder::new().memories(1).memory_size(MAX_MEMORY_BYTES).tables(1).table_elements(MAX_TABLE);
         let call = Call {

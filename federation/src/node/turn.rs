@@ -84,7 +84,7 @@ mod tests {
         let spin = r#"(module (memory 1) (func (export "handle")
             (loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))))"#;
         runtime.install("spin", spin.as_bytes()).unwrap();
-        runtime.install("wide", br#"(module (memory 256) (func (export "handle")))"#).unwrap();
+        runtime.install("wide", br#"(module (memory (export "memory") 256) (func (export "handle")))"#).unwrap();
         let config = Config {
             id: HOST,
             cluster_voters: vec![HOST],

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span};
+use quorumscope_federation::data::MAILBOX;
 use quorumscope_federation::node::{Message, Reply, Request};
 use quorumscope_federation::types::{AgentId, Epoch};
 use tokio::sync::oneshot;
@@ -98,10 +99,10 @@ impl Life {
         self.route_all(|life, open| open.holder != life.holder(open.request.agent));
     }
 
-    /// A voter's request arrives at this host.
+    /// A voter's request, or an effect, arrives at this host.
     pub(super) fn on_call(&mut self, from: NodeId, request: Request) {
         let (key, now) = ((request.client, request.number), self.clock.now().mono);
-        self.calls.callers.insert(key, (from, now));
+        self.calls.callers.extend((request.client != MAILBOX).then_some((key, (from, now))));
         // Without its program the request would fail, and the session would keep that answer.
         match self.node.program_of(request.agent).filter(|program| !self.installed.has(program)).map(str::to_owned) {
             Some(program) => {

@@ -12,7 +12,7 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest, Role};
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
 use quorumscope_federation::cluster::{Cluster, Command, Decision};
-use quorumscope_federation::data::{self, Operation};
+use quorumscope_federation::data::{self, DataGroup, MAILBOX, Operation};
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Roster};
 use quorumscope_federation::node::{Ask, Effect, Event, Group, Message, Node, Reply, Request};
@@ -41,7 +41,7 @@ const SWEEP_EVERY: Span = Span::from_millis(200);
 pub(super) enum Packet {
     Node(Message),
     Ask(Ask),
-    /// A voter passes a client's request to the host.
+    /// A voter passes a client's request or an effect to the host.
     Call(Request),
     Reply(ClientId, RequestNumber, Reply),
     /// A host asks for the program of this name.
@@ -139,8 +139,13 @@ impl Life {
 
     /// The last record of an agent that this node's replica has.
     pub(crate) fn last_record(&self, agent: AgentId) -> Seq {
-        let Some(Replica::Data(group)) = self.groups.get(DATA).map(groups::Group::machine) else { return Seq(0) };
-        group.seq(agent)
+        self.data().map_or(Seq(0), |data| data.seq(agent))
+    }
+
+    /// This node's replica of the data group's state.
+    pub(crate) fn data(&self) -> Option<&DataGroup> {
+        let Replica::Data(group) = self.groups.get(DATA)?.machine() else { return None };
+        Some(group)
     }
 
     pub(crate) fn leader(&self, group: GroupId) -> Option<NodeId> {
@@ -178,6 +183,7 @@ impl Life {
         let mut events = Vec::new();
         loop {
             let deadline = self.calls.next_retry().map_or(self.node.next_tick(), |at| at.min(self.node.next_tick()));
+            let deadline = if self.node.wants_turn() { Mono(0) } else { deadline };
             tokio::select! {
                 () = self.groups.wait(Some(deadline)) => {}
                 Some(control) = controls.recv() => control(&mut self),
@@ -185,6 +191,7 @@ impl Life {
             std::iter::from_fn(|| controls.try_recv().ok()).take(CONTROL_QUEUE).for_each(|control| control(&mut self));
             self.carry_out();
             self.groups.turn(&mut events);
+            self.node.begin_turn(self.clock.now().mono, &mut self.effects);
             events.drain(..).for_each(|event| self.on_event(event));
             self.on_time();
             self.carry_out();
@@ -209,6 +216,7 @@ impl Life {
                 self.lead();
                 self.follow_holders();
             }
+            groups::Event::Applied(DATA) => self.deliver(),
             groups::Event::Applied(_) | groups::Event::Operator(..) => {}
             groups::Event::Broken(_, fact) => self.failure = Some(fact),
         }
@@ -219,6 +227,7 @@ impl Life {
         if now >= self.node.next_tick() {
             self.node.tick(now, &mut self.effects);
             self.lead();
+            self.deliver();
         }
         self.retry_calls(now);
         if now >= self.next_sweep {
@@ -238,6 +247,15 @@ impl Life {
         {
             let leads = group.raft().role() == Role::Leader;
             self.node.lead(self.clock.now(), leads.then(|| cluster.state()), &mut self.effects);
+        }
+    }
+
+    fn deliver(&mut self) {
+        if let Some(group) = self.groups.get(DATA)
+            && let Replica::Data(data) = group.machine()
+        {
+            let leads = group.raft().role() == Role::Leader;
+            self.node.deliver(self.clock.now().mono, leads.then_some(data), &mut self.effects);
         }
     }
 
@@ -283,6 +301,9 @@ impl Life {
 
     fn on_effect(&mut self, effect: Effect) {
         match effect {
+            Effect::Send(to, Message::Request(effect)) if effect.client == MAILBOX => {
+                self.send(to, Packet::Call(effect));
+            }
             // The voter that holds the client's connection sends the request again, and gets the reply directly.
             Effect::Send(to, Message::Request(request)) => {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)));
@@ -337,8 +358,14 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
         }),
         (Group::Data, true) => trusted,
         (Group::Data, false) => {
-            let is_chore = |command: data::Command| matches!(command.operation, Operation::Drop | Operation::Ban(_));
-            trusted && (votes || decode(&ask.bytes).is_some_and(|command| !is_chore(command)))
+            let allowed = |command: data::Command| match command.operation {
+                Operation::Acquire(_) | Operation::Resume(..) | Operation::Append(_) | Operation::Checkpoint { .. } => {
+                    true
+                }
+                Operation::Drop | Operation::Ban(_) => votes,
+                Operation::Acknowledge(..) => false,
+            };
+            trusted && decode(&ask.bytes).is_some_and(allowed)
         }
     }
 }
@@ -367,7 +394,8 @@ mod tests {
         let data = |operation| {
             allowed(Group::Data, false, encode(&data::Command { agent: AgentId(1), epoch: Epoch(1), operation }))
         };
-        assert_eq!(data(Operation::Acquire), [true, true, false]);
+        assert_eq!(data(Operation::Acquire(String::new())), [true, true, false]);
+        assert_eq!(data(Operation::Acknowledge(String::new(), RequestNumber(1))), [false; 3]);
         assert_eq!(data(Operation::Drop), [true, false, false]);
     }
 }

@@ -14,7 +14,7 @@ use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, Span};
-use quorumscope_federation::agent::{Change, Fault, Runtime, State, Wasm};
+use quorumscope_federation::agent::{Ran, Runtime, State, Wasm};
 use quorumscope_federation::types::{decode, encode};
 
 use super::life::{Life, Packet};
@@ -89,7 +89,7 @@ impl Installed {
 }
 
 impl Runtime for Installed {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
         let uploaded = lock(&self.uploaded).get(program).cloned().flatten();
         uploaded.as_deref().unwrap_or(&self.shipped).call(program, state, request)
     }

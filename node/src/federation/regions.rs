@@ -148,9 +148,9 @@ fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, ask: 
         (Group::Data, true) => decode(&ask.bytes).is_some_and(|load: Load| held(load.agent).is_some()),
         (Group::Data, false) => decode(&ask.bytes).is_some_and(|data::Command { agent, epoch, operation }| {
             let is_own = match operation {
-                Operation::Acquire | Operation::Append(_) | Operation::Checkpoint { .. } => true,
-                Operation::Resume(load) => load.agent == agent,
-                Operation::Drop | Operation::Ban(_) => false,
+                Operation::Acquire(_) | Operation::Append(_) | Operation::Checkpoint { .. } => true,
+                Operation::Resume(_, load) => load.agent == agent,
+                Operation::Drop | Operation::Ban(_) | Operation::Acknowledge(..) => false,
             };
             is_own && held(agent) == Some(epoch.parts().0)
         }),
@@ -191,8 +191,8 @@ mod tests {
             let command = data::Command { agent, epoch: Epoch(epoch).in_region().next(), operation };
             may(ask(Group::Data, false, encode(&command)))
         };
-        assert_eq!([1, 2, 3].map(|epoch| write(held, epoch, Operation::Acquire)), [false, true, false]);
-        assert!(!write(foreign, 2, Operation::Acquire) && !write(held, 2, Operation::Drop));
+        assert_eq!([1, 2, 3].map(|epoch| write(held, epoch, Operation::Acquire(String::new()))), [false, true, false]);
+        assert!(!write(foreign, 2, Operation::Acquire(String::new())) && !write(held, 2, Operation::Drop));
     }
 
     #[test]

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Api;
+use super::mailboxes::with_mailbox;
 use crate::api::admin::Named;
 use crate::api::auth;
 use crate::api::body::{self, Response};
@@ -116,7 +117,7 @@ impl Api {
         let id = id.to_owned();
         let shown = self.look(move |life, cluster| {
             let (id, agent) = find(cluster, &id)?;
-            let mut shown = describe((id, agent));
+            let mut shown = with_mailbox(life, describe((id, agent)));
             shown["record"] = life.last_record(id).0.into();
             Ok((shown, agent.spec.name.clone()))
         });
@@ -168,7 +169,9 @@ impl Api {
     }
 
     async fn listing(&self, list: impl FnOnce(&Cluster) -> Vec<Value> + Send + 'static) -> Result<Response, Problem> {
-        let agents = self.look(|_, cluster| Ok(list(cluster))).await?;
+        let agents =
+            self.look(|life, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(life, it)).collect()));
+        let agents: Vec<_> = agents.await?;
         let text = self.by_region(Value::from_iter([("agents", agents)])).to_string();
         let charge = self.bodies.overdraw(text.len());
         Ok(body::full(body::JSON, body::guarded(text, charge)))
@@ -182,7 +185,7 @@ impl Api {
             }
             tokio::time::sleep(PROGRAM_PAUSE).await;
         }
-        let detail = "the cluster has no such program; name counter, queue, cache, or the digest of an upload";
+        let detail = "the cluster has no such program; name counter, queue, cache, relay, or the digest of an upload";
         Err(Problem::new(StatusCode::NOT_FOUND, "no-program", detail))
     }
 }

@@ -5,6 +5,7 @@
 
 mod agents;
 mod call;
+mod mailboxes;
 mod nodes;
 mod regions;
 
@@ -39,6 +40,8 @@ use crate::token::{Capability, Operation};
 enum Route {
     Call,
     Show,
+    Mailbox,
+    Acknowledge,
     Status,
     Join,
     Ready,
@@ -54,6 +57,7 @@ enum Admin {
     End,
     Migrate,
     Why,
+    Mailboxes,
     Upload,
     Invite,
     Leave,
@@ -62,9 +66,11 @@ enum Admin {
 }
 
 /// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 16] = [
+const OPERATIONS: [(&str, &str, Route); 19] = [
     ("POST", "/federation/agents/{id}/call", Route::Call),
     ("GET", "/federation/agents/{id}", Route::Show),
+    ("GET", "/federation/mailboxes/{name}", Route::Mailbox),
+    ("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge),
     ("GET", "/federation/status", Route::Status),
     ("POST", "/federation/join", Route::Join),
     ("GET", "/ready", Route::Ready),
@@ -74,6 +80,7 @@ const OPERATIONS: [(&str, &str, Route); 16] = [
     ("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
     ("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)),
     ("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    ("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
     ("POST", "/federation/programs", Route::Admin(Admin::Upload)),
     ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
     ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
@@ -132,6 +139,8 @@ impl Api {
         let answer = match route {
             Route::Call => self.call(&*capability()?, id, body).await,
             Route::Show => self.show(&*capability()?, id).await,
+            Route::Mailbox => self.mailbox(&*capability()?, id).await,
+            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
             Route::Status => self.status(&*capability()?).await,
             Route::Join => self.join(body).await,
             Route::Ready => match self.with(|life| life.clock.now().mono < life.node.lease_end()).await? {
@@ -149,6 +158,7 @@ impl Api {
         let answer = match route {
             Admin::List => return self.list().await,
             Admin::Why => return self.why(id).await,
+            Admin::Mailboxes => return self.mailboxes().await,
             Admin::Spawn => self.spawn(body).await,
             Admin::End => self.end(id).await,
             Admin::Migrate => self.migrate(id, body).await,
@@ -213,7 +223,11 @@ impl Api {
 
     /// Afterwards this node's replica has all that was decided before the request.
     async fn catch_up(&self) -> Result<(), Problem> {
-        self.ask(CLUSTER, None).await.map(drop).map_err(|problem| match problem.code() {
+        self.catch_up_with(CLUSTER).await
+    }
+
+    async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
+        self.ask(group, None).await.map(drop).map_err(|problem| match problem.code() {
             "unknown-outcome" => Problem::not_leader(None),
             _ => problem,
         })

@@ -20,6 +20,7 @@ impl Api {
                 let wrong = |_| Problem::malformed("global is true or false");
                 route::parameter(head, "global")?.map_or(Ok(false), str::parse).map_err(wrong)?
             }
+            Route::Mailbox | Route::Acknowledge => false,
             _ => self.is_in_region() && agents::number(id).is_some_and(|id| id.is_global()),
         };
         let refused = |detail| Problem::conflict("refused", detail);

@@ -3,6 +3,7 @@
 //! No test asserts a time. On a loaded machine an election can happen at any moment, and the tests allow for that.
 
 mod chaos;
+mod effects;
 mod federation;
 mod logs;
 mod operations;

@@ -1,0 +1,127 @@
+//! How does a device get its effects, and how does an operator see those that wait?
+//!
+//! A device reads its mailbox and acknowledges a number, so the node makes no outgoing call. An effect stays until then,
+//! and the device may read it twice.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use hyper::body::Incoming;
+use quorumscope_core::types::RequestNumber;
+use quorumscope_federation::agent::is_name;
+use quorumscope_federation::data::{self, Command, Mail, Outcome, Posted};
+use quorumscope_federation::types::{AgentId, Epoch, decode, encode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Api;
+use crate::api::auth;
+use crate::api::body::{self, Response};
+use crate::api::problem::Problem;
+use crate::federation::{DATA, Life};
+use crate::token::{Capability, Operation};
+
+/// One read gives at most this many effects, and no more once it has this many bytes.
+const MAX_EFFECTS: usize = 100;
+const MAX_BYTES: usize = 64 << 10;
+
+/// The list has at most this many mailboxes. A program can make a million.
+const MAX_LISTED: usize = 4_096;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Acknowledge {
+    number: u64,
+}
+
+impl Api {
+    pub(super) async fn mailboxes(&self) -> Result<Response, Problem> {
+        self.mail(|mail| {
+            let used = mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty() || mailbox.failed > 0);
+            Value::from_iter([(
+                "mailboxes",
+                used.take(MAX_LISTED).map(|(name, _)| summary(mail, name)).collect::<Value>(),
+            )])
+        })
+        .await
+    }
+
+    pub(super) async fn mailbox(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        let name = permitted(by, Operation::Get, name)?;
+        self.mail(move |mail| {
+            let mut bytes = 0;
+            let effects = mail.get(&name).into_iter().flat_map(|mailbox| &mailbox.effects).take(MAX_EFFECTS);
+            let effects = effects.take_while(|effect| {
+                bytes += effect.bytes.len();
+                bytes - effect.bytes.len() < MAX_BYTES
+            });
+            let mut answer = summary(mail, &name);
+            answer["effects"] = effects.map(describe).collect();
+            answer
+        })
+        .await
+    }
+
+    pub(super) async fn acknowledge(&self, by: &Capability, name: &str, body: Incoming) -> Result<Response, Problem> {
+        let name = permitted(by, Operation::Delete, name)?;
+        let Acknowledge { number } = self.read_json(body, r#"{"number":7}"#).await?;
+        let operation = data::Operation::Acknowledge(name, RequestNumber(number));
+        let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
+        let detail = match decode(&self.ask(DATA, Some(command)).await?) {
+            Some(Outcome::Done) => return Ok(body::json(&json!({ "number": number }))),
+            Some(Outcome::Fenced) => {
+                "an agent takes the effects for this name; stop it, or give the device another name"
+            }
+            _ => "no effect has had this number; acknowledge one that you have read",
+        };
+        Err(Problem::conflict("refused", detail))
+    }
+
+    /// Answers from the mailboxes of the data group's leader.
+    async fn mail(&self, look: impl FnOnce(&Mail) -> Value + Send + 'static) -> Result<Response, Problem> {
+        self.catch_up_with(DATA).await?;
+        let answer = self.with(|life| life.data().map(|data| look(data.mail()))).await?;
+        let text = answer.ok_or_else(Problem::stopped)?.to_string();
+        let charge = self.bodies.overdraw(text.len());
+        Ok(body::full(body::JSON, body::guarded(text, charge)))
+    }
+}
+
+/// Adds its mailbox to the description of an agent. This node's replica may be a little behind.
+pub(super) fn with_mailbox(life: &Life, mut agent: Value) -> Value {
+    if let (Some(data), Some(name)) = (life.data(), agent["name"].as_str()) {
+        agent["mailbox"] = summary(data.mail(), name);
+    }
+    agent
+}
+
+fn permitted(by: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
+    auth::permit(by, operation, name)?;
+    let wrong = || Problem::malformed("a name has 1 to 64 letters, digits, - and _; change it");
+    is_name(name).then(|| name.into()).ok_or_else(wrong)
+}
+
+fn summary(mail: &Mail, name: &str) -> Value {
+    let empty = data::Mailbox::default();
+    let mailbox = mail.get(name).unwrap_or(&empty);
+    json!({
+        "name": name,
+        "agent": mailbox.receiver.map(|(agent, _)| agent.to_string()),
+        "waiting": mailbox.effects.len(),
+        "bytes": mailbox.bytes,
+        "full": mailbox.bytes >= data::MAILBOX_BYTES,
+        "waits_for": mail.waits_for(name),
+        "failed": mailbox.failed,
+        "fault": mailbox.fault.map(|fault| fault.to_string()),
+    })
+}
+
+fn describe(effect: &Posted) -> Value {
+    json!({
+        "number": effect.number.0,
+        "from": effect.from.to_string(),
+        "epoch": effect.epoch,
+        "record": effect.seq,
+        "base64": BASE64.encode(&effect.bytes),
+        "text": str::from_utf8(&effect.bytes).ok().filter(|text| !text.contains('\0')),
+    })
+}

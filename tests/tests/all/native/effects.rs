@@ -1,0 +1,98 @@
+//! Effects on real processes. A loaded machine may suspect a node at any moment, and the tests allow for that.
+
+use std::fs;
+
+use quorumscope_tests::cluster::{Cluster, number};
+use quorumscope_tests::eventually;
+use quorumscope_tests::federation::{self, Caller, agent, ask};
+use serde_json::{Value, json};
+
+use super::binary;
+
+/// The number 1, as the counter reads it.
+const ONE: &str = "\u{1}\0\0\0\0\0\0\0";
+
+/// Its logs are short, so a restart reads the mailboxes from a snapshot.
+fn launch(nodes: u16) -> Cluster {
+    let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
+    Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16))
+}
+
+fn insist(cluster: &Cluster, command: &str) -> String {
+    eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
+}
+
+fn mailbox(cluster: &Cluster, name: &str) -> Value {
+    ask(cluster, &format!("GET /federation/mailboxes/{name}"), &Value::Null)
+}
+
+/// An agent's count after it has run all its effects.
+fn count(cluster: &Cluster, name: &str) -> Value {
+    eventually("the mailbox is empty", || (mailbox(cluster, name)["waiting"] == 0).then_some(()));
+    // A write follows all accepted records, and an empty one changes no count.
+    ask(cluster, &format!("POST /federation/agents/{name}/call"), &json!({}))["number"].clone()
+}
+
+#[test]
+fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() {
+    let mut cluster = launch(3);
+    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/relay.wat")).unwrap();
+    insist(&cluster, "agent run own.wat");
+    insist(&cluster, "agent run counter");
+    let mut relay = Caller::new(&cluster, "own", "s", 0);
+    // The relay sends itself 20 effects for each request, so the kill meets effects under way.
+    let request = json!({ "text": format!("{} counter,lamp {ONE}", ["own"; 20].join(",")) });
+    for name in ["own", "counter"] {
+        let host = eventually("the agent has a host", || number(&agent(&cluster, name)["host"]));
+        (0..2).for_each(|_| drop(relay.call(request.clone())));
+        cluster.kill(&[host]);
+        relay.repeat(request.clone());
+        relay.call(request.clone());
+        cluster.start(host);
+    }
+    assert_eq!([count(&cluster, "own"), count(&cluster, "counter")], [126, 120]);
+
+    // The device's effects outlive their sender and all processes.
+    let _ = cluster.try_run("agent stop own --timeout 60s");
+    eventually("the list lacks the agent", || (!cluster.try_run("agent list").ok()?.contains("own")).then_some(()));
+    cluster.kill(&cluster.nodes());
+    cluster.start_all();
+    let mut got = Vec::new();
+    while let Some(effects) = mailbox(&cluster, "lamp")["effects"].as_array().filter(|effects| !effects.is_empty()) {
+        assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "an effect stays until it is acknowledged");
+        got.extend(effects.iter().map(|it| ["number", "epoch", "record"].map(|key| it[key].as_u64().unwrap())));
+        ask(&cluster, "POST /federation/mailboxes/lamp/acknowledge", &json!({ "number": got[got.len() - 1][0] }));
+    }
+    assert_eq!(got.len(), 120);
+    assert!(got.is_sorted_by(|one, next| one[0] < next[0] && one[1] <= next[1] && one[2] < next[2]), "{got:?}");
+    assert!(got[0][1] < got[119][1], "the sender had several epochs");
+}
+
+#[test]
+fn a_full_mailbox_refuses_clients_holds_effects_back_and_shows_that() {
+    let mut cluster = launch(1);
+    insist(&cluster, "agent run relay");
+    let mut relay = Caller::new(&cluster, "relay", "s", 0);
+    // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth finds no room.
+    let flood = format!("{} {} {}", ["relay"; 6].join(","), ["late"; 8].join(","), "x".repeat(60_000));
+    relay.call(json!({ "text": flood }));
+    eventually("the list shows the wait", || {
+        insist(&cluster, "agent list").contains("1, waits for late").then_some(())
+    });
+    assert!(insist(&cluster, "agent mailboxes").lines().any(|row| row.starts_with("late") && row.contains("40, full")));
+    let refused = cluster.insist("POST /federation/agents/relay/call", "", r#"{"text":"late x"}"#);
+    assert!(refused.status == 422 && refused.text("detail").unwrap().contains("is full"), "{refused:?}");
+
+    insist(&cluster, "agent run relay --name late");
+    assert_eq!([count(&cluster, "relay"), count(&cluster, "late")], [7, 48]);
+    relay.call(json!({ "text": "late no/name x" }));
+    eventually("the list shows the fault", || insist(&cluster, "agent list").contains("0, 1 failed").then_some(()));
+
+    let acknowledge = |cluster: &Cluster, name: &str| {
+        cluster.insist(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status
+    };
+    assert_eq!(acknowledge(&cluster, "late"), 409, "an agent's effects are not a device's");
+    cluster.token = cluster.run("keys token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
+    let read = |path: &str| cluster.insist(&format!("GET /federation/mailboxes{path}"), "", "").status;
+    assert_eq!([read("/lamp"), read("/late"), read(""), acknowledge(&cluster, "lamp")], [200, 403, 403, 403]);
+}
