@@ -6,6 +6,7 @@ mod chaos;
 mod effects;
 mod federation;
 mod logs;
+mod monitoring;
 mod operations;
 mod regions;
 mod shards;
