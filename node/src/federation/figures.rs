@@ -69,12 +69,13 @@ impl Decided {
 impl Life {
     pub(crate) fn figures(&self) -> Figures {
         let now = self.clock.now().mono;
-        let decided = self.groups.get(CLUSTER).and_then(|group| match group.machine() {
+        let decided = self.groups.get(CLUSTER).filter(|_| self.votes()).and_then(|group| match group.machine() {
             Replica::Cluster(_, reasons) => Some(reasons.1),
             _ => None,
         });
+        let groups = GROUPS.iter().filter(|_| self.votes());
         Figures {
-            readings: GROUPS.iter().filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect(),
+            readings: groups.filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect(),
             voters: Membership::of(self.voters.clone()),
             lease: self.node.lease_end().max(now) - now,
             phi: self.node.detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
