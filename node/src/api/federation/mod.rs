@@ -5,6 +5,7 @@
 
 mod agents;
 mod call;
+mod mailboxes;
 mod nodes;
 mod regions;
 mod voters;
@@ -43,6 +44,8 @@ use crate::token::{Capability, Operation};
 enum Route {
     Call,
     Show,
+    Mailbox,
+    Acknowledge,
     Status,
     Join,
     Health,
@@ -60,6 +63,7 @@ enum Admin {
     End,
     Migrate,
     Why,
+    Mailboxes,
     Upload,
     Invite,
     Leave,
@@ -70,9 +74,11 @@ enum Admin {
 }
 
 /// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 20] = [
+const OPERATIONS: [(&str, &str, Route); 23] = [
     ("POST", "/federation/agents/{id}/call", Route::Call),
     ("GET", "/federation/agents/{id}", Route::Show),
+    ("GET", "/federation/mailboxes/{name}", Route::Mailbox),
+    ("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge),
     ("GET", "/federation/status", Route::Status),
     ("POST", "/federation/join", Route::Join),
     ("GET", "/health", Route::Health),
@@ -84,6 +90,7 @@ const OPERATIONS: [(&str, &str, Route); 20] = [
     ("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
     ("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)),
     ("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    ("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
     ("POST", "/federation/programs", Route::Admin(Admin::Upload)),
     ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
     ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
@@ -147,6 +154,8 @@ impl Api {
         let answer = match route {
             Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
             Route::Show => self.show(&*capability()?, id).await,
+            Route::Mailbox => self.mailbox(&*capability()?, id).await,
+            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
             Route::Status => self.status(&*capability()?).await,
             Route::Join => self.join(body).await,
             Route::Health => Ok(self.health().await),
@@ -166,6 +175,7 @@ impl Api {
         let answer = match route {
             Admin::List => return self.list().await,
             Admin::Why => return self.why(id).await,
+            Admin::Mailboxes => return self.mailboxes().await,
             Admin::Spawn => self.spawn(body).await,
             Admin::End => self.end(id).await,
             Admin::Migrate => self.migrate(id, body).await,
@@ -226,7 +236,11 @@ impl Api {
 
     /// Afterwards this node's replica has all that was decided before the request.
     async fn catch_up(&self) -> Result<(), Problem> {
-        self.ask(CLUSTER, None).await.map(drop).map_err(|problem| match problem.code() {
+        self.catch_up_with(CLUSTER).await
+    }
+
+    async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
+        self.ask(group, None).await.map(drop).map_err(|problem| match problem.code() {
             "unknown-outcome" => Problem::not_leader(None),
             _ => problem,
         })
