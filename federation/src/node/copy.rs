@@ -20,7 +20,7 @@ use crate::data::{Command, Loaded, MAILBOX, Memory, Operation, Outcome, Receipt,
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
-/// The most requests that wait for one agent.
+/// The most requests of clients that wait for one agent. An effect has one more place.
 const MAX_QUEUE: usize = 1_024;
 /// A target has caught up when a load brings no more than this. Clients wait for about as much after the quiesce.
 const CAUGHT_UP_BYTES: usize = 64 << 10;
@@ -132,11 +132,8 @@ impl AgentCopy {
     }
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
-        // The leader repeats an effect, which keeps its place. A full queue has one more place for it.
-        let is_effect = request.client == MAILBOX;
-        if is_effect && self.queue.contains(&request) {
-            return;
-        }
+        // A repeated request keeps its place. Otherwise none would get through a queue that is longer than its patience.
+        let place = self.queue.iter().position(|waiting| *waiting == request).unwrap_or(usize::MAX);
         // A client that asks again no longer waits for its earlier request.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
         if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
@@ -144,10 +141,10 @@ impl AgentCopy {
             reply(&request, Reply::Elsewhere(holder), cx);
         } else if request.read && self.serves() && cx.turn.admits(request.agent) {
             self.run(request, cx);
-        } else if self.queue.len() >= MAX_QUEUE + usize::from(is_effect) {
+        } else if self.queue.len() >= MAX_QUEUE + usize::from(request.client == MAILBOX) {
             reply(&request, Reply::Overloaded, cx);
         } else if !matches!(&self.awaited, Some(Awaited::Record(open, _)) if *open == request) {
-            self.queue.push_back(request);
+            self.queue.insert(place.min(self.queue.len()), request);
             self.drive(cx);
         }
     }

@@ -115,15 +115,17 @@ mod tests {
         node
     }
 
+    /// A read whose number is that of its agent.
+    fn read(client: u64, agent: u64) -> Message {
+        let (agent, client, number) = (AgentId(agent), ClientId(client), RequestNumber(agent));
+        Message::Request(Request { agent, client, number, seen: Seq(0), read: true, bytes: Bytes::new() })
+    }
+
     /// Sends a read to each of these agents in one turn. Returns the agents that answer in each turn.
     fn turns(mut node: Node, agents: &[u64]) -> Vec<Vec<u64>> {
         let (mut turns, mut out) = (Vec::<Vec<u64>>::new(), Vec::new());
         node.begin_turn(NOW, &mut out);
-        for (client, agent) in (1..).map(ClientId).zip(agents) {
-            let (agent, number, bytes) = (AgentId(*agent), RequestNumber(*agent), Bytes::new());
-            let request = Request { agent, client, number, seen: Seq(0), read: true, bytes };
-            node.receive(NOW, HOST, Message::Request(request), &mut out);
-        }
+        (1..).zip(agents).for_each(|(client, agent)| node.receive(NOW, HOST, read(client, *agent), &mut out));
         while !out.is_empty() {
             let number = |effect| if let Effect::Reply(_, number, _) = effect { number.0 } else { 0 };
             turns.push(out.drain(..).map(number).collect());
@@ -137,6 +139,16 @@ mod tests {
     fn a_turn_runs_one_request_that_uses_all_its_fuel_and_the_agents_take_turns() {
         let turns = turns(host(&["spin", "spin", "counter"]), &[1, 1, 1, 2, 2, 3, 3]);
         assert_eq!(turns, [&[1][..], &[1], &[2], &[3, 3, 1], &[2]]);
+    }
+
+    #[test]
+    fn a_request_that_is_repeated_while_it_waits_keeps_its_place() {
+        let (mut node, mut out) = (host(&["spin"]), Vec::new());
+        node.begin_turn(NOW, &mut out);
+        [1, 2, 3, 2].into_iter().for_each(|client| node.receive(NOW, HOST, read(client, 1), &mut out));
+        (0..3).for_each(|_| node.begin_turn(NOW, &mut out));
+        let client = |effect| if let Effect::Reply(client, ..) = effect { client.0 } else { 0 };
+        assert_eq!(out.into_iter().map(client).collect::<Vec<_>>(), [1, 2, 3]);
     }
 
     #[test]
