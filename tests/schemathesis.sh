@@ -4,8 +4,8 @@
 # Usage: tests/schemathesis.sh path/to/quorumscope [raft|paxos|pbft|hotstuff|hybrid|federation|shards]
 # EXAMPLES sets the requests for each operation, PORT the base port, and SCHEMATHESIS an installed program.
 #
-# Left out: /raft/members, /faults and /federation/quarantine dismantle the cluster, /raft/transfer moves the leader away
-# from the tested node, and /raft/commits never ends its answer.
+# Left out: /raft/members, /faults, /federation/quarantine and /federation/demote dismantle the cluster, /raft/transfer
+# moves the leader away from the tested node, and /raft/commits never ends its answer.
 set -eu
 program=$1 kind=${2:-raft} port=${PORT:-7700} work=$(mktemp -d)
 program=$(cd "$(dirname "$program")" && pwd)/$(basename "$program")
@@ -40,6 +40,8 @@ END
 
 tested=1
 if [ "$kind" = federation ]; then
+    # An agent stays visible as `ended` until its copies and its history are deleted.
+    echo 'checks.use_after_free.enabled = false' >>schemathesis.toml
     # The document's examples name this agent. Other voters would redirect most requests.
     "$program" agent run counter --name visits --timeout 60s
     tested=$("$program" federation status | awk '/cluster/ { print substr($1, 2) }')
@@ -50,6 +52,6 @@ case $kind in raft | paxos) "$program" admin transfer n1 ;; esac
 
 "${SCHEMATHESIS:-python/bin/schemathesis}" run "http://127.0.0.1:$((port + tested))/openapi.json" \
     --header "Authorization: Bearer $(cat cluster/admin.token)" \
-    --exclude-path-regex '^/(faults|raft/(members|transfer|commits)|federation/quarantine)$' \
+    --exclude-path-regex '^/(faults|raft/(members|transfer|commits)|federation/(quarantine|demote))$' \
     --max-examples "${EXAMPLES:-200}" --seed 1
 "$program" $status

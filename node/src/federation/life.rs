@@ -263,7 +263,7 @@ impl Life {
         }
     }
 
-    fn on_packet(&mut self, from: NodeId, packet: Packet) {
+    pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet) {
         if self.is_abroad(from) {
             return self.on_packet_from_abroad(from, packet);
         }

@@ -17,6 +17,8 @@ mod life;
 mod programs;
 mod regions;
 mod replica;
+#[cfg(test)]
+mod tests;
 mod voters;
 
 use std::sync::Arc;
@@ -61,6 +63,8 @@ pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "d
 pub struct Server {
     /// The event loop and the API. Each returns why it ended.
     tasks: JoinSet<String>,
+    #[cfg(test)]
+    life: Handle,
 }
 
 impl Server {
@@ -121,9 +125,13 @@ impl Server {
         let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
         let (handle, life) = Life::start(id, voters, clock, node, groups, installed, regions::Border::new(&config));
         tasks.spawn(life);
-        let served = api::federation::serve(listener, config, genesis.id(), peers, handle, random_seed()?);
+        let served = api::federation::serve(listener, config, genesis.id(), peers, handle.clone(), random_seed()?);
         tasks.spawn(async move { served.await.to_string() });
-        Ok(Self { tasks })
+        Ok(Self {
+            tasks,
+            #[cfg(test)]
+            life: handle,
+        })
     }
 
     /// Waits until the node fails, or until the cluster refuses it for good. Returns the reason.

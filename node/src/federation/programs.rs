@@ -139,3 +139,16 @@ impl Life {
         });
     }
 }
+
+#[cfg(test)]
+#[test]
+fn a_full_store_takes_no_new_program_and_still_confirms_a_stored_one() {
+    let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));
+    let mut programs = Programs(names.collect());
+    let stores = |program: &'static str| {
+        let (index, term, log_time, client, number, class, tags) = Default::default();
+        let (kind, payload) = (EntryKind::Command, program.into());
+        decode(&programs.apply(&Entry { index, term, kind, log_time, client, number, class, tags, payload })?.result)
+    };
+    assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
+}

@@ -134,6 +134,8 @@ fn each_wrong_invitation_gets_its_own_sentence() {
     let place = forged.len() - 70;
     forged[place] = if forged[place] == b'A' { b'B' } else { b'A' };
     join(&cluster, 2, &good).unwrap();
+    let entries = || status(&cluster)["applied"].as_u64().unwrap();
+    let before = entries();
     for (invitation, sentence) in [
         (expired, "the token has expired"),
         (String::from_utf8(forged).unwrap(), "no member of this cluster signed this token"),
@@ -147,6 +149,7 @@ fn each_wrong_invitation_gets_its_own_sentence() {
         assert!(refusal.starts_with(&format!("quorumscope: {sentence}")) && refusal.lines().count() == 1, "{refusal}");
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
+    assert!(entries() < before + 5, "a stranger must not fill the log");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod chaos;
 mod effects;
 mod federation;
+mod guards;
 mod logs;
 mod monitoring;
 mod operations;

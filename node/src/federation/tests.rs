@@ -1,0 +1,243 @@
+//! Whose packets count? One real voter gets each kind of packet from each kind of sender.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::raft::{self, AppendEntries};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_federation::cluster::{Command, View};
+use quorumscope_federation::detector::Probe;
+use quorumscope_federation::node::{Ask, Effect, Group, Message, Reply, Request};
+use quorumscope_federation::types::{AgentId, Seq, decode, encode};
+
+use super::life::Packet;
+use super::*;
+use crate::DiskFaults;
+use crate::keys::{self, Plan};
+
+const VOTER: NodeId = NodeId(1);
+const MEMBER: NodeId = NodeId(2);
+const BANNED: NodeId = NodeId(3);
+const LEFT: NodeId = NodeId(4);
+const STRANGER: NodeId = NodeId(9);
+
+/// The voter comes last, because its packets change the node.
+const SENDERS: [NodeId; 5] = [STRANGER, LEFT, BANNED, MEMBER, VOTER];
+const MEMBERS: [bool; 5] = [false, false, false, true, true];
+const VOTERS: [bool; 5] = [false, false, false, false, true];
+
+const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
+
+/// Only the voter runs.
+struct Site {
+    server: Server,
+    configs: Vec<NodeConfig>,
+    listeners: Vec<TcpListener>,
+    _dir: tempfile::TempDir,
+}
+
+impl Site {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let load = |file| {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
+                member.peer = listener.local_addr().unwrap().to_string();
+            }
+            config.node.listen_api.set_port(0);
+            config.node.listen_peer.set_port(0);
+            config.node.segment_bytes = Some(64 << 10);
+            config
+        };
+        let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
+        let plan = Plan { nodes: 1, observers: 3, agents, ..Plan::default() };
+        let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
+        Server::init(&configs[0]).unwrap();
+        let site = Self { server: Server::start(configs[0].clone()).await.unwrap(), configs, listeners, _dir: dir };
+        site.until(|life| is_leased(life).then_some(())).await;
+        site.commit(CLUSTER, encode(&Command::Quarantine(BANNED))).await;
+        site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+        site
+    }
+
+    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Life) -> T + Send + 'static) -> T {
+        self.server.life.with(work).await.expect("the node runs, and no assertion fails in its loop")
+    }
+
+    async fn until<T: Send + 'static>(&self, found: fn(&mut Life) -> Option<T>) -> T {
+        for _ in 0..6_000 {
+            match self.with(found).await {
+                Some(value) => return value,
+                None => pause().await,
+            }
+        }
+        panic!("the condition does not come true");
+    }
+
+    async fn commit(&self, group: GroupId, command: Bytes) {
+        loop {
+            let command = command.clone();
+            match self.with(move |life| life.ask(group, Some(command))).await.await.unwrap() {
+                Outcome::Applied { .. } => return,
+                _ => pause().await,
+            }
+        }
+    }
+}
+
+async fn pause() {
+    tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+fn is_leased(life: &Life) -> bool {
+    life.clock.now().mono < life.node.lease_end()
+}
+
+/// Whether the host does anything about a packet. The loop carries that out afterwards.
+fn reacts(life: &mut Life, from: NodeId, packet: Packet) -> bool {
+    let before = life.effects.len();
+    life.on_packet(from, packet);
+    life.effects.len() > before
+}
+
+fn request() -> Request {
+    let (client, number) = (ClientId(7), RequestNumber(1));
+    Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
+}
+
+#[tokio::test]
+async fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
+    let check = |life: &mut Life| {
+        assert_eq!(
+            SENDERS.map(|from| reacts(life, from, Packet::Node(Message::Probe(Probe::PingFor(MEMBER))))),
+            MEMBERS
+        );
+        assert_eq!(SENDERS.map(|from| reacts(life, from, Packet::Call(request()))), VOTERS);
+        assert_eq!(SENDERS.map(|from| reacts(life, from, Packet::Relayed(MEMBER, request()))), VOTERS);
+        assert_eq!(SENDERS.map(|from| reacts(life, from, Packet::Node(Message::Request(request())))), [false; 5]);
+        let ends_call = |from| {
+            let mut answer = life.call(request(), false);
+            life.on_packet(from, Packet::Reply(request().client, request().number, Reply::TooLarge));
+            answer.try_recv().is_ok()
+        };
+        assert_eq!(SENDERS.map(ends_call), MEMBERS);
+        // A voter in quarantine keeps its vote for a moment.
+        life.voters.push(BANNED);
+        assert!(!reacts(life, BANNED, Packet::Call(request())));
+    };
+    Site::start().await.with(check).await;
+}
+
+#[tokio::test]
+async fn only_voters_send_hints_and_answers_and_name_the_voters() {
+    let check = |life: &mut Life| {
+        // A hint makes the host read its view, unless such a read is open.
+        let hint = |life: &mut Life, from| reacts(life, from, Packet::Node(Message::Hint));
+        let hinted = SENDERS.map(|from| hint(life, from));
+        let Some(&Effect::Ask(_, Ask { start, number, .. })) = life.effects.last() else { return None };
+        assert_eq!(hinted, VOTERS);
+        let ends_read = |from| {
+            let outcome = Outcome::Applied { index: LogIndex(1), result: encode(&None::<View>) };
+            reacts(life, from, Packet::Node(Message::Told { start: start.0, number, outcome })) || hint(life, VOTER)
+        };
+        assert_eq!(SENDERS.map(ends_read), VOTERS);
+        // Without a lease a node believes more senders.
+        is_leased(life).then(|| {
+            let is_believed = |from| {
+                let mut voters = life.node.voters().clone();
+                voters.index = LogIndex(1_000);
+                life.on_packet(from, Packet::Node(Message::Voters(voters)));
+                life.node.voters().index == LogIndex(1_000)
+            };
+            assert_eq!(SENDERS.map(is_believed), VOTERS);
+        })
+    };
+    Site::start().await.until(check).await;
+}
+
+#[tokio::test]
+async fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for() {
+    let site = Site::start().await;
+    site.commit(PROGRAMS, Bytes::from_static(b"stored")).await;
+    let check = |life: &mut Life| {
+        // No peer has a link, so each answer counts as a failure.
+        let failures = |life: &Life| life.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
+        let is_served = |from| {
+            let before = failures(life);
+            life.on_packet(from, Packet::Fetch(program_name(b"stored")));
+            failures(life) > before
+        };
+        assert_eq!([LEFT, BANNED, MEMBER].map(is_served), [false, false, true]);
+
+        let (program, name) = (Bytes::from_static(b"(module)"), program_name(b"(module)"));
+        life.on_packet(VOTER, Packet::Program(program.clone()));
+        life.fetch(&name);
+        assert!(life.fetching.contains_key(&name), "it took a program before it asked for it");
+        let is_taken = |from| {
+            life.on_packet(from, Packet::Program(program.clone()));
+            !life.fetching.contains_key(&name)
+        };
+        assert_eq!(SENDERS.map(is_taken), VOTERS);
+    };
+    site.with(check).await;
+}
+
+#[tokio::test]
+async fn a_member_neither_gives_an_operators_command_nor_leads_a_group() {
+    let site = Site::start().await;
+    let (peers, mut inbox) = Peers::on(site.listeners[1].try_clone().unwrap(), &site.configs[1], Incarnation(1));
+    let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
+    let ask = Packet::Ask(Ask { group: Group::Cluster, start, number, read: false, bytes });
+    let heartbeat = raft::Message::AppendEntries(AppendEntries {
+        term: Term(1_000),
+        prev_log_index: LogIndex::ZERO,
+        prev_log_term: Term(0),
+        entries: Default::default(),
+        leader_commit: LogIndex::ZERO,
+        round: 0,
+    });
+    // The first byte is 0 for the host and 1 for a group. The answer to the last packet shows that all have arrived.
+    let packets = [encode(&(1_u8, DATA, heartbeat)), encode(&(0_u8, ask)), encode(&(0_u8, PING))];
+    let is_ack = |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
+    let exchange = async {
+        while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
+            for packet in &packets {
+                peers.send(VOTER, packet.clone());
+            }
+            pause().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the voter answers a member");
+    site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+    let check = |life: &mut Life| {
+        assert!(life.groups.get(DATA).unwrap().raft().current_term() < Term(1_000));
+        assert!(!life.cluster().unwrap().roster.members()[&MEMBER].quarantined);
+    };
+    site.with(check).await;
+}
+
+/// The cluster group's own disk works, so it would go on granting leases.
+#[tokio::test]
+async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() {
+    let site = Site::start().await;
+    site.commit(PROGRAMS, Bytes::new()).await;
+    let disk = site.with(|life| life.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+    disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
+    let _write = site.with(|life| life.ask(PROGRAMS, Some(Bytes::new()))).await;
+    site.until(|life| (life.groups.disk_wait() > Duration::from_secs(1) && !is_leased(life)).then_some(())).await;
+    assert!(!site.with(|life| reacts(life, MEMBER, PING)).await);
+    disk.set_faults(DiskFaults::default());
+    site.until(|life| (is_leased(life) && reacts(life, MEMBER, PING)).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_store_refuses_edited_founders() {
+    let site = Site::start().await;
+    let mut config = site.configs[1].clone();
+    Server::init(&config).unwrap();
+    config.cluster.agents = Some(Capacity { cpu_milli: 2_000, memory_mib: 1_000 });
+    assert!(matches!(Server::start(config).await, Err(DaemonError::Store(StoreError::Foreign(_)))));
+}
