@@ -6,6 +6,9 @@
 //! The global level trusts a region as a whole: each node with a certificate of the region speaks for the agents that
 //! the region holds, and for no others. A region takes its list of global agents from its own gateway only.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use quorumscope_core::protocol::Role;
@@ -161,45 +164,4 @@ fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, ask: 
 fn gateway_may_ask(from: NodeId, own: NodeId, ask: &Ask) -> bool {
     let fits = if ask.read { ask.bytes.is_empty() } else { matches!(decode(&ask.bytes), Some(Command::Mirror(_))) };
     from == own && ask.group == Group::Cluster && fits
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use quorumscope_core::types::{Incarnation, RequestNumber};
-    use quorumscope_federation::data::Memory;
-    use quorumscope_federation::types::encode;
-
-    use super::*;
-
-    const OWN: NodeId = NodeId(1);
-    const OTHER: NodeId = NodeId(2);
-
-    fn ask(group: Group, read: bool, bytes: Bytes) -> Ask {
-        Ask { group, start: Incarnation(1), number: RequestNumber(1), read, bytes }
-    }
-
-    #[test]
-    fn a_region_speaks_only_for_itself_and_for_the_agents_that_it_holds() {
-        let (held, foreign) = (AgentId::global(1), AgentId::global(2));
-        let may = |ask: Ask| region_may_ask(OWN, |agent| (agent == held).then_some(Epoch(2)), &ask);
-        assert_eq!([OWN, OTHER].map(|region| may(ask(Group::Cluster, true, encode(&region)))), [true, false]);
-        assert!(!may(ask(Group::Cluster, false, encode(&Command::Up(OWN, Default::default())))));
-        let load = |agent| may(ask(Group::Data, true, encode(&Memory::default().next_load(agent))));
-        assert_eq!([held, foreign].map(load), [true, false]);
-        let write = |agent, epoch, operation| {
-            let command = data::Command { agent, epoch: Epoch(epoch).in_region().next(), operation };
-            may(ask(Group::Data, false, encode(&command)))
-        };
-        assert_eq!([1, 2, 3].map(|epoch| write(held, epoch, Operation::Acquire(String::new()))), [false, true, false]);
-        assert!(!write(foreign, 2, Operation::Acquire(String::new())) && !write(held, 2, Operation::Drop));
-    }
-
-    #[test]
-    fn a_region_takes_only_the_list_of_its_own_gateway() {
-        let may = |from, command: Command| gateway_may_ask(from, OWN, &ask(Group::Cluster, false, encode(&command)));
-        assert_eq!([OWN, OTHER].map(|from| may(from, Command::Mirror(Default::default()))), [true, false]);
-        assert!(!may(OWN, Command::End(AgentId(1))));
-        assert!(!gateway_may_ask(OWN, OWN, &ask(Group::Cluster, true, encode(&NodeId(4)))));
-    }
 }

@@ -97,13 +97,13 @@ fn is_leased(life: &Life) -> bool {
 }
 
 /// Whether the host does anything about a packet. The loop carries that out afterwards.
-fn reacts(life: &mut Life, from: NodeId, packet: Packet) -> bool {
+pub(super) fn reacts(life: &mut Life, from: NodeId, packet: Packet) -> bool {
     let before = life.effects.len();
     life.on_packet(from, packet);
     life.effects.len() > before
 }
 
-fn request() -> Request {
+pub(super) fn request() -> Request {
     let (client, number) = (ClientId(7), RequestNumber(1));
     Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
 }

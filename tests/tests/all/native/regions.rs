@@ -58,6 +58,8 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     let mut global = Caller::through(&cluster, &[1, 2, 3], "visits", "s");
     own.increment();
     move_to(&cluster, &mut global, "us");
+    // From here on the gateway of us knows none of its region's voters.
+    ["promote n8", "demote n5"].iter().for_each(|change| drop(insist(&cluster, "us", &format!("federation {change}"))));
     move_to(&cluster, &mut global, "eu");
     let count = global.increment()["number"].clone();
     for (region, agent) in [("eu", "visits"), ("us", "g1"), ("ap", "visits")] {
@@ -86,7 +88,7 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     eu.iter().for_each(|node| cluster.start(*node));
     own.increment();
     eventually("eu has released the global agent", || {
-        move_to(&cluster, &mut global, "ap");
+        move_to(&cluster, &mut global, "us");
         (!insist(&cluster, "eu", "agent list").contains("g1")).then_some(())
     });
 
