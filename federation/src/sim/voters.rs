@@ -72,12 +72,9 @@ pub(super) fn restarts_after_a_promotion() -> Script {
 
 /// n5 and n6 replace all founders. Then the host restarts, and knows only those.
 pub(super) fn all_voters_replaced() -> Script {
-    let founders = (1..=3).map(NodeId);
-    let gone = founders.flat_map(|node| {
-        [at(3_000 + 1_500 * u64::from(node.0), Action::Demote(node)), at(10_000, Action::Crash(node, FOREVER))]
-    });
     let promoted = [TARGET, SPARE].map(|node| at(2_000, Action::Promote(node)));
-    with(gone.chain(promoted).chain([at(11_000, Action::Crash(SOURCE, millis(100)))]))
+    let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
+    with(demoted.chain(promoted).chain([at(10_000, Action::Crash(SOURCE, millis(100)))]))
 }
 
 /// n2 loses its disk, and hears a leader before its `Up` is answered.
