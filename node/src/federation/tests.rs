@@ -30,7 +30,7 @@ const VOTERS: [bool; 5] = [false, false, false, false, true];
 
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
-/// Only the voter runs.
+/// Only one node runs.
 struct Site {
     server: Server,
     configs: Vec<NodeConfig>,
@@ -40,6 +40,14 @@ struct Site {
 
 impl Site {
     async fn start() -> Self {
+        let site = Self::of(VOTER).await;
+        site.until(|life| is_leased(life).then_some(())).await;
+        site.commit(CLUSTER, encode(&Command::Quarantine(BANNED))).await;
+        site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+        site
+    }
+
+    async fn of(node: NodeId) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let load = |file| {
@@ -55,12 +63,28 @@ impl Site {
         let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
         let plan = Plan { nodes: 1, observers: 3, agents, ..Plan::default() };
         let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
-        Server::init(&configs[0]).unwrap();
-        let site = Self { server: Server::start(configs[0].clone()).await.unwrap(), configs, listeners, _dir: dir };
-        site.until(|life| is_leased(life).then_some(())).await;
-        site.commit(CLUSTER, encode(&Command::Quarantine(BANNED))).await;
-        site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
-        site
+        let config = configs[node.0 as usize - 1].clone();
+        Server::init(&config).unwrap();
+        Self { server: Server::start(config).await.unwrap(), configs, listeners, _dir: dir }
+    }
+
+    /// Sends packets over a real link from `from` to `to`, until they have arrived.
+    async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
+        let place = from.0 as usize - 1;
+        let listener = self.listeners[place].try_clone().unwrap();
+        let (peers, mut inbox) = Peers::on(listener, &self.configs[place], Incarnation(1));
+        let is_ack =
+            |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
+        let exchange = async {
+            // The answer to the last packet shows that all have arrived.
+            while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
+                for packet in packets.iter().cloned().chain([encode(&(0_u8, PING))]) {
+                    peers.send(to, packet);
+                }
+                pause().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node answers a member");
     }
 
     async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Life) -> T + Send + 'static) -> T {
@@ -90,6 +114,19 @@ impl Site {
 
 async fn pause() {
     tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+/// A packet's first byte is 0 for the host and 1 for a group.
+fn heartbeat() -> Bytes {
+    let heartbeat = raft::Message::AppendEntries(AppendEntries {
+        term: Term(1_000),
+        prev_log_index: LogIndex::ZERO,
+        prev_log_term: Term(0),
+        entries: Default::default(),
+        leader_commit: LogIndex::ZERO,
+        round: 0,
+    });
+    encode(&(1_u8, DATA, heartbeat))
 }
 
 fn is_leased(life: &Life) -> bool {
@@ -188,35 +225,22 @@ async fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_vote
 #[tokio::test]
 async fn a_member_neither_gives_an_operators_command_nor_leads_a_group() {
     let site = Site::start().await;
-    let (peers, mut inbox) = Peers::on(site.listeners[1].try_clone().unwrap(), &site.configs[1], Incarnation(1));
     let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
     let ask = Packet::Ask(Ask { group: Group::Cluster, start, number, read: false, bytes });
-    let heartbeat = raft::Message::AppendEntries(AppendEntries {
-        term: Term(1_000),
-        prev_log_index: LogIndex::ZERO,
-        prev_log_term: Term(0),
-        entries: Default::default(),
-        leader_commit: LogIndex::ZERO,
-        round: 0,
-    });
-    // The first byte is 0 for the host and 1 for a group. The answer to the last packet shows that all have arrived.
-    let packets = [encode(&(1_u8, DATA, heartbeat)), encode(&(0_u8, ask)), encode(&(0_u8, PING))];
-    let is_ack = |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
-    let exchange = async {
-        while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
-            for packet in &packets {
-                peers.send(VOTER, packet.clone());
-            }
-            pause().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the voter answers a member");
+    site.send(MEMBER, VOTER, &[heartbeat(), encode(&(0_u8, ask))]).await;
     site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
     let check = |life: &mut Life| {
         assert!(life.groups.get(DATA).unwrap().raft().current_term() < Term(1_000));
         assert!(!life.cluster().unwrap().roster.members()[&MEMBER].quarantined);
     };
     site.with(check).await;
+}
+
+#[tokio::test]
+async fn an_empty_replica_follows_no_leader_before_the_log_has_accepted_its_node() {
+    let site = Site::of(MEMBER).await;
+    site.send(VOTER, MEMBER, &[heartbeat()]).await;
+    assert_eq!(site.with(|life| life.groups.get(DATA).unwrap().raft().current_term()).await, Term(0));
 }
 
 /// The cluster group's own disk works, so it would go on granting leases.
