@@ -76,7 +76,10 @@ impl Options {
 fn main() {
     let options = Options::parse();
     let cores = thread::available_parallelism().map_or(0, usize::from);
-    println!("Five processes in three zones, {} apart, on {cores} cores.", options.latency);
+    println!(
+        "On {cores} cores. Unless a table says otherwise: five processes in three zones, {} apart.",
+        options.latency
+    );
     for measure in &options.measure {
         match measure {
             Measure::Recovery => recovery::measure(&options),
