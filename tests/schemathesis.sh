@@ -40,8 +40,15 @@ END
 
 tested=1
 if [ "$kind" = federation ]; then
-    # An agent stays visible as `ended` until its copies and its history are deleted.
-    echo 'checks.use_after_free.enabled = false' >>schemathesis.toml
+    cat >>schemathesis.toml <<'END'
+# An agent stays visible as `ended` until its copies and its history are deleted.
+checks.use_after_free.enabled = false
+# The tester starts agents that fit on no node, and calls them.
+[[operations]]
+include-operation-id = "call"
+checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "503"]
+checks.negative_data_rejection.expected-statuses = ["4xx", "503"]
+END
     # The document's examples name this agent. Other voters would redirect most requests.
     "$program" agent run counter --name visits --timeout 60s
     tested=$("$program" federation status | awk '/cluster/ { print substr($1, 2) }')

@@ -401,6 +401,7 @@ mod tests {
         assert_eq!(command(Command::Promote(own)), [false; 3]);
         assert_eq!(command(Command::Aligned(own, LogIndex(1), 0)), [true, false, false]);
         assert_eq!(allowed(Group::Cluster, true, encode(&other)), [false; 3]);
+        assert_eq!(allowed(Group::Data, true, Bytes::new()), [true, true, false]);
         let data = |operation| {
             allowed(Group::Data, false, encode(&data::Command { agent: AgentId(1), epoch: Epoch(1), operation }))
         };

@@ -129,6 +129,9 @@ impl Api {
         let (by, id) = (by.clone(), id.to_owned());
         let found = self.look(move |life, cluster| match agents::find_for(&by, cluster, &id)? {
             (_, agent) if agent.ended => Err(agents::no_agent()),
+            (_, agent) if agent.holder().is_none() => {
+                Err(Problem::unavailable("no-host", "the agent waits for a node with room; try again, or add a node"))
+            }
             (id, agent) => Ok((id, agent.spec.name.clone(), life.last_record(id))),
         });
         found.await

@@ -88,6 +88,10 @@ fn a_federations_metrics_and_health_follow_a_move_and_the_death_of_two_voters() 
     cluster.kill(&[host]);
     Caller::new(&cluster, "counter", "s", 0).call(json!({}));
     ask(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }));
+    eventually("a call to the pending agent is refused", || {
+        let reply = cluster.connect(watcher, PATIENCE).ask("POST /federation/agents/large/call", "{}").ok()?;
+        (reply.status == 503 && reply.text("code")? == "no-host").then_some(())
+    });
     let one_lost = [
         (r#"consensus_federation_nodes{health="down"}"#, ONE),
         (r#"consensus_federation_nodes{health="up"}"#, 2.0..=2.0),
