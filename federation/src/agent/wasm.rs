@@ -32,7 +32,7 @@ const BYTES_PER_FUEL: usize = 16;
 pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The most elements of its table.
 const MAX_TABLE: usize = 10_000;
-/// The longest program, which bounds the time to compile it.
+/// The longest program. It travels as one entry, and a longer one would hold up the heartbeats.
 pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
 /// The programs that come with the crate.
@@ -72,6 +72,9 @@ impl Call {
         if self.written > MAX_CHANGE_BYTES { Err(Error::new("the change is too large")) } else { Ok(()) }
     }
 }
+
+/// A program that is ready for one request, with its function `handle` and its exported memory.
+type Instance = (Store<Call>, TypedFunc<(), ()>, Option<Memory>);
 
 /// A runtime for WebAssembly programs.
 #[derive(Debug)]
@@ -124,12 +127,7 @@ impl Wasm {
         Ok(())
     }
 
-    fn instantiate(
-        &self,
-        module: &Module,
-        state: State,
-        request: Bytes,
-    ) -> Result<(Store<Call>, TypedFunc<(), ()>, Option<Memory>), Error> {
+    fn instantiate(&self, module: &Module, state: State, request: Bytes) -> Result<Instance, Error> {
         let limits =
             StoreLimitsBuilder::new().memories(1).memory_size(MAX_MEMORY_BYTES).tables(1).table_elements(MAX_TABLE);
         let call = Call {

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 
@@ -79,7 +80,7 @@ pub enum Invariant {
     #[error("moves by choice keep their limits")]
     Restraint,
     /// No leader takes back a change of the voters.
-    #[error("a group changes its members only while the log changes the voters")]
+    #[error("outside a change of the voters, each group has the voters that the log has decided")]
     Voters,
     /// A voter keeps its promises.
     #[error("a node that has lost its disk takes no part in a group")]
@@ -133,6 +134,8 @@ pub(super) struct Checker {
     /// The latest state that any replica has reached.
     pub cluster: Cluster,
     pub invited: BTreeSet<NodeId>,
+    /// The members that each group has last committed.
+    pub members: [Option<Membership>; 2],
     pub mailboxes: Mailboxes,
     /// The first violation.
     pub broken: Option<(Invariant, String)>,
@@ -154,6 +157,7 @@ impl Checker {
             runtime,
             cluster,
             invited,
+            members: [None, None],
             mailboxes: Mailboxes::default(),
             broken: None,
             digests: Default::default(),
@@ -235,6 +239,9 @@ impl Checker {
             return;
         }
         self.check_members(Group::Data, entry);
+        if entry.kind != EntryKind::Command {
+            return;
+        }
         if self.banned.contains(&node) {
             return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }

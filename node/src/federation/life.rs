@@ -12,7 +12,7 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest, Role};
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
 use quorumscope_federation::cluster::{Cluster, Command, Decision};
-use quorumscope_federation::data::{self, Operation};
+use quorumscope_federation::data::{self, DataGroup, MAILBOX, Operation};
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Roster};
 use quorumscope_federation::node::{Ask, Effect, Event, Group, Message, Node, Reply, Request};
@@ -41,7 +41,7 @@ const SWEEP_EVERY: Span = Span::from_millis(200);
 pub(super) enum Packet {
     Node(Message),
     Ask(Ask),
-    /// A voter passes a client's request to the host.
+    /// A voter passes a client's request or an effect to the host.
     Call(Request),
     Reply(ClientId, RequestNumber, Reply),
     /// A host asks for the program of this name.
@@ -62,6 +62,7 @@ pub(crate) struct Handle(mpsc::Sender<Control>);
 /// A node between its start and its end.
 pub(crate) struct Life {
     pub(super) id: NodeId,
+    /// The nodes whose word counts as a voter's.
     pub(super) voters: Vec<NodeId>,
     pub(crate) clock: Clock,
     pub(crate) node: Node,
@@ -106,7 +107,7 @@ impl Life {
     ) -> (Handle, impl Future<Output = String>) {
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (fetching, calls, asked, local, effects, next_sweep, failure) = Default::default();
-        let life = Self {
+        let mut life = Self {
             id,
             voters,
             clock,
@@ -122,13 +123,15 @@ impl Life {
             next_sweep,
             failure,
         };
+        life.groups.admit_only(life.voters.clone());
+        life.review_voters();
         (Handle(control), life.run(controls))
     }
 
-    /// This node's replica of the cluster group's state. Only a voter has one.
+    /// This node's replica of the cluster group's state. Only a voter's counts.
     pub(crate) fn cluster(&self) -> Option<&Cluster> {
         let Replica::Cluster(group, _) = self.groups.get(CLUSTER)?.machine() else { return None };
-        Some(group.state())
+        self.votes().then(|| group.state())
     }
 
     /// The latest decisions about an agent that this replica has applied itself.
@@ -139,8 +142,13 @@ impl Life {
 
     /// The last record of an agent that this node's replica has.
     pub(crate) fn last_record(&self, agent: AgentId) -> Seq {
-        let Some(Replica::Data(group)) = self.groups.get(DATA).map(groups::Group::machine) else { return Seq(0) };
-        group.seq(agent)
+        self.data().map_or(Seq(0), |data| data.seq(agent))
+    }
+
+    /// This node's replica of the data group's state.
+    pub(crate) fn data(&self) -> Option<&DataGroup> {
+        let Replica::Data(group) = self.groups.get(DATA)?.machine() else { return None };
+        Some(group)
     }
 
     pub(crate) fn leader(&self, group: GroupId) -> Option<NodeId> {
@@ -178,6 +186,7 @@ impl Life {
         let mut events = Vec::new();
         loop {
             let deadline = self.calls.next_retry().map_or(self.node.next_tick(), |at| at.min(self.node.next_tick()));
+            let deadline = if self.node.wants_turn() { Mono(0) } else { deadline };
             tokio::select! {
                 () = self.groups.wait(Some(deadline)) => {}
                 Some(control) = controls.recv() => control(&mut self),
@@ -185,6 +194,7 @@ impl Life {
             std::iter::from_fn(|| controls.try_recv().ok()).take(CONTROL_QUEUE).for_each(|control| control(&mut self));
             self.carry_out();
             self.groups.turn(&mut events);
+            self.node.begin_turn(self.clock.now().mono, &mut self.effects);
             events.drain(..).for_each(|event| self.on_event(event));
             self.on_time();
             self.carry_out();
@@ -209,6 +219,7 @@ impl Life {
                 self.lead();
                 self.follow_holders();
             }
+            groups::Event::Applied(DATA) => self.deliver(),
             groups::Event::Applied(_) | groups::Event::Operator(..) => {}
             groups::Event::Broken(_, fact) => self.failure = Some(fact),
         }
@@ -219,6 +230,8 @@ impl Life {
         if now >= self.node.next_tick() {
             self.node.tick(now, &mut self.effects);
             self.lead();
+            self.tend_voters(now);
+            self.deliver();
         }
         self.retry_calls(now);
         if now >= self.next_sweep {
@@ -241,16 +254,26 @@ impl Life {
         }
     }
 
-    fn on_packet(&mut self, from: NodeId, packet: Packet) {
+    fn deliver(&mut self) {
+        if let Some(group) = self.groups.get(DATA)
+            && let Replica::Data(data) = group.machine()
+        {
+            let leads = group.raft().role() == Role::Leader;
+            self.node.deliver(self.clock.now().mono, leads.then_some(data), &mut self.effects);
+        }
+    }
+
+    pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet) {
         if self.is_abroad(from) {
             return self.on_packet_from_abroad(from, packet);
         }
         let (votes, roster) = (self.voters.contains(&from), self.cluster().map(|cluster| &cluster.roster));
-        // A node without a replica knows no roster. It believes each certified node's probes, which decide nothing.
+        // A node without a vote knows no roster. It believes each certified node's probes, which decide nothing.
         let trusted = roster.is_none_or(|roster| is_trusted(roster, from));
         match packet {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.groups.disk_wait() >= SLOW_DISK => {}
             Packet::Node(Message::Request(_)) => {}
+            Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters),
             Packet::Node(message) => {
                 if if matches!(message, Message::Told { .. } | Message::Hint) { votes } else { trusted } {
                     self.node.receive(self.clock.now().mono, from, message, &mut self.effects);
@@ -283,6 +306,9 @@ impl Life {
 
     fn on_effect(&mut self, effect: Effect) {
         match effect {
+            Effect::Send(to, Message::Request(effect)) if effect.client == MAILBOX => {
+                self.send(to, Packet::Call(effect));
+            }
             // The voter that holds the client's connection sends the request again, and gets the reply directly.
             Effect::Send(to, Message::Request(request)) => {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)));
@@ -317,7 +343,7 @@ fn is_trusted(roster: &Roster, node: NodeId) -> bool {
 /// A node that is not trusted may still ask about itself, so that it learns why the cluster refuses it.
 fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
     match (ask.group, ask.read) {
-        (Group::Cluster, true) => decode(&ask.bytes) == Some(from),
+        (Group::Cluster, true) => decode(&ask.bytes) == Some(from) || votes && ask.bytes.is_empty(),
         (Group::Cluster, false) => decode(&ask.bytes).is_some_and(|command| match command {
             Command::Up(node, _)
             | Command::Refute(node, _)
@@ -326,7 +352,10 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
             Command::Suspect(_) | Command::Confirm(..) => votes,
+            Command::Aligned(node, ..) => votes && node == from,
             Command::Join(_)
+            | Command::Promote(_)
+            | Command::Demote(_)
             | Command::Spawn(_)
             | Command::Migrate { .. }
             | Command::Abort(..)
@@ -337,8 +366,14 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
         }),
         (Group::Data, true) => trusted,
         (Group::Data, false) => {
-            let is_chore = |command: data::Command| matches!(command.operation, Operation::Drop | Operation::Ban(_));
-            trusted && (votes || decode(&ask.bytes).is_some_and(|command| !is_chore(command)))
+            let allowed = |command: data::Command| match command.operation {
+                Operation::Acquire(_) | Operation::Resume(..) | Operation::Append(_) | Operation::Checkpoint { .. } => {
+                    true
+                }
+                Operation::Drop | Operation::Ban(_) => votes,
+                Operation::Acknowledge(..) => false,
+            };
+            trusted && decode(&ask.bytes).is_some_and(allowed)
         }
     }
 }
@@ -363,11 +398,15 @@ mod tests {
         assert_eq!(command(Command::Up(other, Default::default())), [false; 3]);
         assert_eq!(command(Command::Confirm(other, LogIndex(1))), [true, false, false]);
         assert_eq!(command(Command::Quarantine(other)), [false; 3]);
+        assert_eq!(command(Command::Promote(own)), [false; 3]);
+        assert_eq!(command(Command::Aligned(own, LogIndex(1), 0)), [true, false, false]);
         assert_eq!(allowed(Group::Cluster, true, encode(&other)), [false; 3]);
+        assert_eq!(allowed(Group::Data, true, Bytes::new()), [true, true, false]);
         let data = |operation| {
             allowed(Group::Data, false, encode(&data::Command { agent: AgentId(1), epoch: Epoch(1), operation }))
         };
-        assert_eq!(data(Operation::Acquire), [true, true, false]);
+        assert_eq!(data(Operation::Acquire(String::new())), [true, true, false]);
+        assert_eq!(data(Operation::Acknowledge(String::new(), RequestNumber(1))), [false; 3]);
         assert_eq!(data(Operation::Drop), [true, false, false]);
     }
 }

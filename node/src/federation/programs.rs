@@ -14,7 +14,7 @@ use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, Span};
-use quorumscope_federation::agent::{Change, Fault, Runtime, State, Wasm};
+use quorumscope_federation::agent::{Ran, Runtime, State, Wasm};
 use quorumscope_federation::types::{decode, encode};
 
 use super::life::{Life, Packet};
@@ -89,7 +89,7 @@ impl Installed {
 }
 
 impl Runtime for Installed {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Result<(Bytes, Change), Fault> {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
         let uploaded = lock(&self.uploaded).get(program).cloned().flatten();
         uploaded.as_deref().unwrap_or(&self.shipped).call(program, state, request)
     }
@@ -138,4 +138,17 @@ impl Life {
             }
         });
     }
+}
+
+#[cfg(test)]
+#[test]
+fn a_full_store_takes_no_new_program_and_still_confirms_a_stored_one() {
+    let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));
+    let mut programs = Programs(names.collect());
+    let stores = |program: &'static str| {
+        let (index, term, log_time, client, number, class, tags) = Default::default();
+        let (kind, payload) = (EntryKind::Command, program.into());
+        decode(&programs.apply(&Entry { index, term, kind, log_time, client, number, class, tags, payload })?.result)
+    };
+    assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
 }

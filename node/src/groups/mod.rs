@@ -6,9 +6,10 @@
 //! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
 //! the [`Event`]s. One turn makes one write for each group, however many proposals it has. Read `group` next.
 //!
-//! Left out: records for the page, edges, metrics, and the repair of a damaged log from a peer.
+//! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
 mod group;
+mod tally;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use crate::config::NodeConfig;
 use crate::daemon::{self, DaemonError};
 use crate::disk::DiskSettings;
 use crate::node::StartError;
+use crate::observed::Reading;
 use crate::peers::Peers;
 use crate::store::Store;
 pub use group::Group;
@@ -66,6 +68,9 @@ pub enum Event {
     Broken(GroupId, String),
 }
 
+/// Says whether a replica takes a message.
+pub type Guard = fn(&raft::Raft, &raft::Message) -> bool;
+
 /// The Raft groups of one node. Dropping it kills them.
 #[derive(Debug)]
 pub struct Groups<M> {
@@ -78,6 +83,7 @@ pub struct Groups<M> {
     groups: BTreeMap<GroupId, Group<M>>,
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
+    guard: Guard,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
@@ -105,7 +111,17 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     #[must_use]
     pub fn new(node: NodeId, (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>)) -> Self {
         let (clock, groups) = (Clock::since_epoch(0), BTreeMap::new());
-        Self { node, clock, peers, packets, first: None, groups, admitted: None, work: Arc::default() }
+        Self {
+            node,
+            clock,
+            peers,
+            packets,
+            first: None,
+            groups,
+            admitted: None,
+            guard: |_, _| true,
+            work: Arc::default(),
+        }
     }
 
     /// Starts a group from the image that its store gave when it was opened. It replaces a group of that number.
@@ -148,6 +164,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         self.admitted = Some(nodes);
     }
 
+    /// Drops each Raft message that `guard` refuses from now on.
+    pub fn guard(&mut self, guard: Guard) {
+        self.guard = guard;
+    }
+
     /// This node's replica of a group.
     #[must_use]
     pub fn get(&self, id: GroupId) -> Option<&Group<M>> {
@@ -170,6 +191,12 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     pub fn disk_wait(&self) -> Duration {
         let oldest = self.groups.values().filter_map(Group::writing_since).min();
         Duration::from_micros(oldest.map_or(0, |since| (self.clock.now().mono - since).0))
+    }
+
+    /// A replica for metrics and health checks, under this name.
+    pub(crate) fn read(&self, id: GroupId, name: String) -> Option<Reading> {
+        let group = self.groups.get(&id)?;
+        Some(Reading { group: Some(name), now: group.observe(self.clock.now().mono), disk: group.disk().clone() })
     }
 
     /// Queues proposals, reads or an operator's request for the next turn. Returns `false` if the group is not here.
@@ -207,6 +234,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                 Some((&FOR_GROUP, rest)) if self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from)) => {
                     if let Ok((id, message)) = postcard::from_bytes::<(GroupId, raft::Message)>(rest)
                         && let Some(group) = self.groups.get_mut(&id)
+                        && (self.guard)(group.raft(), &message)
                     {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }
@@ -218,7 +246,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         for (id, group) in &mut self.groups {
             group.turn(self.clock.now(), events);
             for (to, message) in group.outgoing.drain(..) {
-                send(&self.peers, to, &(FOR_GROUP, id, message));
+                group.tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));
             }
         }
     }

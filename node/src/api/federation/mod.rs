@@ -5,8 +5,11 @@
 
 mod agents;
 mod call;
+mod mailboxes;
 mod nodes;
 mod regions;
+mod voters;
+mod watch;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -26,11 +29,13 @@ use tokio::sync::Semaphore;
 
 use super::body::{self, Budget, Response};
 use super::connections::{self, Activity, Service};
+use super::metrics::Metrics;
 use super::problem::Problem;
 use super::{Limits, REQUEST_TIMEOUT, admin, auth, route};
-use crate::config::{NodeConfig, Role};
+use crate::config::NodeConfig;
 use crate::federation::{CLUSTER, Handle, Life};
 use crate::groups::GroupId;
+use crate::observed::Counters;
 use crate::peers::Peers;
 use crate::propose::ProposeError;
 use crate::token::{Capability, Operation};
@@ -39,9 +44,13 @@ use crate::token::{Capability, Operation};
 enum Route {
     Call,
     Show,
+    Mailbox,
+    Acknowledge,
     Status,
     Join,
+    Health,
     Ready,
+    Metrics,
     Document,
     Admin(Admin),
 }
@@ -54,30 +63,40 @@ enum Admin {
     End,
     Migrate,
     Why,
+    Mailboxes,
     Upload,
     Invite,
     Leave,
     Quarantine,
+    Promote,
+    Demote,
     Faults,
 }
 
 /// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 16] = [
+const OPERATIONS: [(&str, &str, Route); 23] = [
     ("POST", "/federation/agents/{id}/call", Route::Call),
     ("GET", "/federation/agents/{id}", Route::Show),
+    ("GET", "/federation/mailboxes/{name}", Route::Mailbox),
+    ("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge),
     ("GET", "/federation/status", Route::Status),
     ("POST", "/federation/join", Route::Join),
+    ("GET", "/health", Route::Health),
     ("GET", "/ready", Route::Ready),
+    ("GET", "/metrics", Route::Metrics),
     ("GET", "/openapi.json", Route::Document),
     ("GET", "/federation/agents", Route::Admin(Admin::List)),
     ("POST", "/federation/agents", Route::Admin(Admin::Spawn)),
     ("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
     ("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)),
     ("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    ("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
     ("POST", "/federation/programs", Route::Admin(Admin::Upload)),
     ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
     ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
     ("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)),
+    ("POST", "/federation/promote", Route::Admin(Admin::Promote)),
+    ("POST", "/federation/demote", Route::Admin(Admin::Demote)),
     ("PUT", "/faults", Route::Admin(Admin::Faults)),
 ];
 
@@ -87,7 +106,6 @@ const DOCUMENT: &str = include_str!("openapi.json");
 pub(super) struct Api {
     config: NodeConfig,
     genesis: Hash256,
-    votes: bool,
     peers: Peers,
     life: Handle,
     limits: Limits,
@@ -96,6 +114,9 @@ pub(super) struct Api {
     sessions: Mutex<call::Sessions>,
     /// One uploaded program compiles at a time.
     compiler: Semaphore,
+    metrics: Metrics,
+    /// Calls to agents. An answered one counts as committed.
+    calls: Mutex<Counters>,
 }
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
@@ -111,10 +132,11 @@ pub(crate) async fn serve(
         Ok(tls) => tls,
         Err(error) => return io::Error::other(error),
     };
-    let (limits, votes) = (Limits::default(), config.cluster.with_role(Role::Voter).contains(&config.node.id));
+    let limits = Limits::default();
     let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
     let sessions = Mutex::new(call::Sessions::new(seed));
-    let api = Api { config, genesis, votes, peers, life, limits, tokens, bodies, sessions, compiler };
+    let (metrics, calls) = (Metrics::new(), Mutex::default());
+    let api = Api { config, genesis, peers, life, limits, tokens, bodies, sessions, compiler, metrics, calls };
     match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
 }
 
@@ -122,7 +144,7 @@ impl Api {
     pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
         let answer = self.dispatch(activity, &head, body).await;
-        answer.unwrap_or_else(|problem| problem.into_response(&self.peers, &head.uri))
+        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
     }
 
     async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
@@ -130,10 +152,14 @@ impl Api {
         let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
         self.check_level(route, id, head)?;
         let answer = match route {
-            Route::Call => self.call(&*capability()?, id, body).await,
+            Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
             Route::Show => self.show(&*capability()?, id).await,
+            Route::Mailbox => self.mailbox(&*capability()?, id).await,
+            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
             Route::Status => self.status(&*capability()?).await,
             Route::Join => self.join(body).await,
+            Route::Health => Ok(self.health().await),
+            Route::Metrics => self.metrics().await,
             Route::Ready => match self.with(|life| life.clock.now().mono < life.node.lease_end()).await? {
                 true => Ok(body::json(&json!({ "ready": true }))),
                 false => Err(Problem::unavailable("not-ready", "the node has no lease from the cluster group")),
@@ -149,6 +175,7 @@ impl Api {
         let answer = match route {
             Admin::List => return self.list().await,
             Admin::Why => return self.why(id).await,
+            Admin::Mailboxes => return self.mailboxes().await,
             Admin::Spawn => self.spawn(body).await,
             Admin::End => self.end(id).await,
             Admin::Migrate => self.migrate(id, body).await,
@@ -156,6 +183,8 @@ impl Api {
             Admin::Invite => self.invite(body).await,
             Admin::Leave => self.remove(Command::Leave, body).await,
             Admin::Quarantine => self.remove(Command::Quarantine, body).await,
+            Admin::Promote => self.change_vote(Command::Promote, body).await,
+            Admin::Demote => self.change_vote(Command::Demote, body).await,
             Admin::Faults => {
                 let faults = self.read_json(body, admin::FAULTS).await?;
                 admin::inject(&self.config, &self.peers, &self.with(|life| life.disks()).await?, &faults)
@@ -174,22 +203,16 @@ impl Api {
         self.life.with(work).await.ok_or_else(Problem::stopped)
     }
 
-    /// Looks at this node's replica, which may be behind. A node without one redirects to a voter.
+    /// Looks at this node's replica, which may be behind. A node without a vote redirects to a voter.
     async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Life, &Cluster) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.require_vote()?;
-        self.with(|life| look(life, life.cluster().ok_or_else(Problem::stopped)?)).await?
+        self.with(|life| look(life, life.cluster().ok_or_else(|| Problem::not_leader(life.connected_voter()))?)).await?
     }
 
-    fn require_vote(&self) -> Result<(), Problem> {
-        if self.votes {
-            return Ok(());
-        }
-        let voters = self.config.cluster.with_role(Role::Voter);
-        let voter = self.peers.list().into_iter().find(|peer| peer.connected && voters.contains(&peer.node));
-        Err(Problem::not_leader(voter.map(|peer| peer.node)))
+    async fn require_vote(&self) -> Result<(), Problem> {
+        self.look(|_, _| Ok(())).await
     }
 
     async fn in_time<T, E>(&self, answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
@@ -199,7 +222,7 @@ impl Api {
 
     /// Commits a command, or makes an empty read without one. Only the group's leader does so.
     async fn ask(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
-        self.require_vote()?;
+        self.require_vote().await?;
         match self.in_time(self.with(move |life| life.ask(group, command)).await?).await? {
             Outcome::Applied { result, .. } | Outcome::Read { result, .. } => Ok(result),
             Outcome::NotLeader { leader } => Err(Problem::not_leader(leader)),
@@ -213,7 +236,11 @@ impl Api {
 
     /// Afterwards this node's replica has all that was decided before the request.
     async fn catch_up(&self) -> Result<(), Problem> {
-        self.ask(CLUSTER, None).await.map(drop).map_err(|problem| match problem.code() {
+        self.catch_up_with(CLUSTER).await
+    }
+
+    async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
+        self.ask(group, None).await.map(drop).map_err(|problem| match problem.code() {
             "unknown-outcome" => Problem::not_leader(None),
             _ => problem,
         })
@@ -248,7 +275,7 @@ fn the_document_lists_the_routers_operations_and_which_need_a_token() {
     for (method, path, route) in OPERATIONS {
         let operation = &document["paths"][path][method.to_lowercase()];
         assert!(operation["responses"]["200"].is_object(), "{method} {path}");
-        let is_open = matches!(route, Route::Join | Route::Ready | Route::Document);
+        let is_open = matches!(route, Route::Join | Route::Health | Route::Ready | Route::Metrics | Route::Document);
         assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
     }
 }

@@ -20,6 +20,7 @@ impl Api {
                 let wrong = |_| Problem::malformed("global is true or false");
                 route::parameter(head, "global")?.map_or(Ok(false), str::parse).map_err(wrong)?
             }
+            Route::Mailbox | Route::Acknowledge => false,
             _ => self.is_in_region() && agents::number(id).is_some_and(|id| id.is_global()),
         };
         let refused = |detail| Problem::conflict("refused", detail);
@@ -30,9 +31,12 @@ impl Api {
             Route::Admin(Admin::Spawn) if !global => {
                 refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
             }
-            Route::Join | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine) => refused(
-                "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
-            ),
+            Route::Join
+            | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
+                refused(
+                    "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
+                )
+            }
             _ => return Ok(()),
         };
         if !matches!(route, Route::Join) {

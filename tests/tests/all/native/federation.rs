@@ -8,9 +8,10 @@ use quorumscope_tests::federation::{self, Caller, agent, status};
 use serde_json::{Value, json};
 
 use super::binary;
+use super::monitoring::{await_health, await_series};
 
 /// Its logs are short, so a restart reads snapshots.
-fn launch(nodes: u16) -> Cluster {
+pub(super) fn launch(nodes: u16) -> Cluster {
     let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
     let cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
     fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/counter.wat")).unwrap();
@@ -22,18 +23,18 @@ fn host(cluster: &Cluster, name: &str) -> u16 {
 }
 
 /// Runs a command that is safe to repeat.
-fn insist(cluster: &Cluster, command: &str) -> String {
+pub(super) fn insist(cluster: &Cluster, command: &str) -> String {
     eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
 }
 
-fn move_to(cluster: &Cluster, name: &str, node: u16) {
+pub(super) fn move_to(cluster: &Cluster, name: &str, node: u16) {
     eventually("the agent has moved", || {
         let _ = cluster.try_run(&format!("agent migrate {name} --to n{node}"));
         (host(cluster, name) == node).then_some(())
     });
 }
 
-fn invite(cluster: &Cluster, options: &str) -> String {
+pub(super) fn invite(cluster: &Cluster, options: &str) -> String {
     insist(cluster, format!("federation invite {options}").trim())
 }
 
@@ -89,6 +90,7 @@ fn a_node_whose_disk_hangs_loses_its_agents() {
     let mut counter = Caller::new(&cluster, "counter", "s", slow.into());
     cluster.inject(slow, &json!({ "disk_hangs": true }));
     eventually("another node answers", || (number(&counter.increment()["host"]) != Some(slow)).then_some(()));
+    await_health(&cluster, slow, 503, &[("consensus", "critical")]);
 }
 
 #[test]
@@ -106,6 +108,9 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
             let reply = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
             reply.ok().filter(|reply| reply.status == 307)
         });
+
+        await_health(&cluster, node, 200, &[("consensus", "healthy"), ("connectivity", "healthy")]);
+        await_series(&cluster, node, &[("consensus_federation_copies", 1.0..=1.0)]);
 
         insist(&cluster, &format!("federation {command} n{node}"));
         assert!(!cluster.await_exit(node).success());
@@ -129,6 +134,8 @@ fn each_wrong_invitation_gets_its_own_sentence() {
     let place = forged.len() - 70;
     forged[place] = if forged[place] == b'A' { b'B' } else { b'A' };
     join(&cluster, 2, &good).unwrap();
+    let entries = || status(&cluster)["applied"].as_u64().unwrap();
+    let before = entries();
     for (invitation, sentence) in [
         (expired, "the token has expired"),
         (String::from_utf8(forged).unwrap(), "no member of this cluster signed this token"),
@@ -142,6 +149,7 @@ fn each_wrong_invitation_gets_its_own_sentence() {
         assert!(refusal.starts_with(&format!("quorumscope: {sentence}")) && refusal.lines().count() == 1, "{refusal}");
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
+    assert!(entries() < before + 5, "a stranger must not fill the log");
 }
 
 #[test]
@@ -152,8 +160,18 @@ fn a_token_reaches_only_its_own_agents_and_sessions() {
     cluster.token = cluster.run("keys token --dir cluster --subject app --allow set --prefix app-").trim().into();
     let answer: Value = Caller::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
     assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
+    let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;
+    let earlier = cluster.insist("POST /federation/agents/app-1/call", "", earlier);
+    assert_eq!((earlier.status, earlier.text("code").as_deref()), (409, Some("forgotten")));
+    // The id of `other` is a2. The token learns nothing about it.
+    for (known, unknown, status) in [("other", "nobody", 403), ("a2", "a3", 404)] {
+        for request in ["GET /federation/agents/ID", "POST /federation/agents/ID/call"] {
+            let [known, unknown] = [known, unknown].map(|id| cluster.insist(&request.replace("ID", id), "", "{}"));
+            assert_eq!((known.status, &known), (status, &unknown), "{request}");
+        }
+    }
+    assert_eq!(cluster.insist("GET /federation/agents/a1", "", "").text("name").as_deref(), Some("app-1"));
     for (request, body) in [
-        ("POST /federation/agents/other/call", "{}"),
         ("POST /federation/agents/app-1/call", r#"{"read":true}"#),
         ("POST /federation/agents/app-1/migrate", "{}"),
         ("POST /federation/invitations", "{}"),

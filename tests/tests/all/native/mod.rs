@@ -3,12 +3,16 @@
 //! No test asserts a time. On a loaded machine an election can happen at any moment, and the tests allow for that.
 
 mod chaos;
+mod effects;
 mod federation;
+mod guards;
 mod logs;
+mod monitoring;
 mod operations;
 mod regions;
 mod shards;
 mod shipped;
+mod voters;
 
 use std::path::{Path, PathBuf};
 
