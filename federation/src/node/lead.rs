@@ -32,7 +32,7 @@ impl Node {
             }
             return;
         };
-        self.learn_voters(&cluster.voters);
+        self.hear_voters(now.mono, &cluster.voters);
         let (rules, timing) = (self.config.rules, self.config.timing);
         let leadership = self.leadership.get_or_insert(Leadership {
             since: now.mono,

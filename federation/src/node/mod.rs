@@ -203,7 +203,7 @@ impl Node {
             Message::Hint => self.renew_now(now, out),
             Message::TryData => self.on_try_data(now, from, out),
             Message::DataAnswers => self.on_data_answers(now),
-            Message::Voters(voters) => self.learn_voters(&voters),
+            Message::Voters(voters) => self.hear_voters(now, &voters),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
                 match copies.get_mut(&request.agent) {

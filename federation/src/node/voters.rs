@@ -5,7 +5,7 @@
 //! reports to the cluster group. It keeps nothing that the next leader needs.
 //!
 //! A node stores no list of the voters, so it starts with the founders. Each node that votes or has voted announces
-//! the latest decision that it knows.
+//! the latest decision that it knows. An announcement is only a hint: a leader reads the log before it acts on one.
 //!
 //! A voter that has lost its disk has forgotten its promises. The log knows each node's disk, and a replica without a
 //! term stays silent until the log has accepted its node.
@@ -29,6 +29,8 @@ use crate::types::decode;
 pub(super) struct Electorate {
     /// The latest decision that it has heard of.
     voters: Voters,
+    /// When it last heard of a decision without a read.
+    heard: Mono,
     /// When it sent its latest answered read of them.
     read: Mono,
     next_announcement: Mono,
@@ -95,7 +97,7 @@ impl Node {
         if raft.role() != Role::Leader {
             return None;
         }
-        let Electorate { voters, read, terms, .. } = &mut self.electorate;
+        let Electorate { voters, heard, read, terms, .. } = &mut self.electorate;
         let fresh = Tenure { term: raft.current_term(), since: now, reported: LogIndex::ZERO };
         let tenure = terms.entry(group).or_insert(fresh);
         if tenure.term != fresh.term {
@@ -107,7 +109,7 @@ impl Node {
             return None;
         }
         // An earlier leader may have followed a later decision than this node knows.
-        if *read < tenure.since && self.config.rules.on(Rule::ReadVotersFirst) {
+        if *read < tenure.since.max(*heard) && self.config.rules.on(Rule::ReadVotersFirst) {
             if !self.link.is_open(Topic::Voters) {
                 self.link.read(now, Topic::Voters, &(), out);
             }
@@ -120,19 +122,27 @@ impl Node {
         change
     }
 
+    /// A read replaces all that the node has heard before, also a false announcement with a higher index.
     pub(super) fn on_voters_read(&mut self, sent: Mono, answer: &[u8]) {
-        if let Some(voters) = decode(answer) {
+        if let Some(voters) = decode::<Voters>(answer).filter(|_| sent >= self.electorate.heard) {
             self.electorate.read = sent;
-            self.learn_voters(&voters);
+            if voters.index != self.electorate.voters.index {
+                self.take_voters(&voters);
+            }
         }
     }
 
-    pub(super) fn learn_voters(&mut self, voters: &Voters) {
+    pub(super) fn hear_voters(&mut self, now: Mono, voters: &Voters) {
         if voters.index > self.electorate.voters.index {
-            (self.config.cluster_voters, self.config.data_voters) = (voters.wanted(), voters.wanted());
-            self.link.replace_voters(&voters.counted());
-            (self.electorate.voters, self.electorate.next_announcement) = (voters.clone(), Mono(0));
+            self.electorate.heard = now;
+            self.take_voters(voters);
         }
+    }
+
+    fn take_voters(&mut self, voters: &Voters) {
+        (self.config.cluster_voters, self.config.data_voters) = (voters.wanted(), voters.wanted());
+        self.link.replace_voters(&voters.counted());
+        (self.electorate.voters, self.electorate.next_announcement) = (voters.clone(), Mono(0));
     }
 }
 

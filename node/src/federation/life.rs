@@ -286,7 +286,7 @@ impl Life {
             Packet::Relayed(gateway, request) if votes && trusted => self.on_call(gateway, request),
             Packet::Leads | Packet::Relayed(..) => {}
             Packet::Reply(client, number, reply) if trusted => self.on_reply(from, (client, number), reply),
-            Packet::Fetch(name) if trusted => {
+            Packet::Fetch(name) if trusted && self.votes() => {
                 if let Some(program) = self.stored(&name) {
                     self.send(from, Packet::Program(program));
                 }

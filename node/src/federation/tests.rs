@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{self, AppendEntries};
 use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber, Term};
-use quorumscope_federation::cluster::{Command, View};
+use quorumscope_federation::cluster::{Command, View, Vote, Voters};
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::node::{Ask, Effect, Group, Message, Reply, Request};
 use quorumscope_federation::types::{AgentId, Seq, decode, encode};
@@ -145,6 +145,22 @@ pub(super) fn request() -> Request {
     Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
 }
 
+/// Whether the node believes that the member takes the place of the voter.
+fn announces(life: &mut Life, from: NodeId) -> bool {
+    let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
+    life.on_packet(from, Packet::Node(Message::Voters(voters)));
+    life.node.voters().index == LogIndex(1_000)
+}
+
+#[tokio::test]
+async fn a_leader_reads_the_log_before_it_follows_an_announcement() {
+    let site = Site::start().await;
+    site.until(|life| announces(life, VOTER).then_some(())).await;
+    site.until(|life| (life.node.voters().index < LogIndex(1_000)).then_some(())).await;
+    let members = site.with(|life| life.groups.get(DATA).unwrap().raft().membership().clone()).await;
+    assert_eq!(members, Membership::of(vec![VOTER]));
+}
+
 #[tokio::test]
 async fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
     let check = |life: &mut Life| {
@@ -181,15 +197,10 @@ async fn only_voters_send_hints_and_answers_and_name_the_voters() {
             reacts(life, from, Packet::Node(Message::Told { start: start.0, number, outcome })) || hint(life, VOTER)
         };
         assert_eq!(SENDERS.map(ends_read), VOTERS);
-        // Without a lease a node believes more senders.
-        is_leased(life).then(|| {
-            let is_believed = |from| {
-                let mut voters = life.node.voters().clone();
-                voters.index = LogIndex(1_000);
-                life.on_packet(from, Packet::Node(Message::Voters(voters)));
-                life.node.voters().index == LogIndex(1_000)
-            };
-            assert_eq!(SENDERS.map(is_believed), VOTERS);
+        // The voter leads, so it does not believe a node that it takes for another voter either.
+        (life.leader(CLUSTER) == Some(VOTER)).then(|| {
+            life.voters.push(MEMBER);
+            assert_eq!(SENDERS.map(|from| announces(life, from)), VOTERS);
         })
     };
     Site::start().await.until(check).await;

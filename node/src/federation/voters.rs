@@ -20,10 +20,10 @@ impl Life {
         self.groups.get(CLUSTER).is_some_and(|group| group.raft().membership().is_voter(self.id)) && !self.is_demoted()
     }
 
-    /// Another voter to which this node has a link.
-    pub(crate) fn connected_voter(&self) -> Option<NodeId> {
+    /// The other voters to which this node has a link.
+    pub(crate) fn connected_voters(&self) -> impl Iterator<Item = NodeId> {
         let connected = self.groups.peers().list().into_iter().filter(|peer| peer.connected);
-        connected.map(|peer| peer.node).find(|node| self.voters.contains(node))
+        connected.map(|peer| peer.node).filter(|node| self.voters.contains(node))
     }
 
     /// Follows each tick of the host.
@@ -44,13 +44,19 @@ impl Life {
         self.review_voters();
     }
 
-    /// A node believes a voter. If it has long had no lease and reaches no voter, all those that it knows may have
-    /// been replaced. Then it believes each certified node that it does not know to be in quarantine.
+    /// A voter that knows its leader believes only that one, so a false announcement does not spread. Other nodes believe
+    /// each voter. If such a node has long had no lease and reaches no majority, most voters that it knows may have been
+    /// replaced. Then it believes each certified node. No node believes one that it knows to be in quarantine.
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters) {
         let now = self.clock.now().mono;
-        let is_lost = || now >= self.node.lease_end() + LOST_AFTER && self.connected_voter().is_none();
+        let reached = || self.connected_voters().count() + usize::from(self.voters.contains(&self.id));
+        let is_lost = || now >= self.node.lease_end() + LOST_AFTER && 2 * reached() <= self.voters.len();
+        let is_believed = match self.leader(CLUSTER).filter(|_| self.votes()) {
+            Some(leader) => from == leader,
+            None => self.voters.contains(&from) || is_lost(),
+        };
         let admission = self.cluster().and_then(|cluster| cluster.roster.members().get(&from));
-        if self.voters.contains(&from) || admission.is_none_or(|it| !it.quarantined) && is_lost() {
+        if is_believed && admission.is_none_or(|it| !it.quarantined) {
             self.node.receive(now, from, Message::Voters(voters), &mut self.effects);
             self.review_voters();
         }

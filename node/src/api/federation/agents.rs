@@ -168,9 +168,7 @@ impl Api {
         let agents =
             self.look(|life, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(life, it)).collect()));
         let agents: Vec<_> = agents.await?;
-        let text = self.by_region(Value::from_iter([("agents", agents)])).to_string();
-        let charge = self.bodies.overdraw(text.len());
-        Ok(body::full(body::JSON, body::guarded(text, charge)))
+        Ok(self.large(&self.by_region(Value::from_iter([("agents", agents)]))))
     }
 
     async fn await_program(&self, name: &str) -> Result<(), Problem> {

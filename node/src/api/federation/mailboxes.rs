@@ -64,9 +64,13 @@ impl Api {
     pub(super) async fn acknowledge(&self, by: &Capability, name: &str, body: Incoming) -> Result<Response, Problem> {
         let name = permitted(by, Operation::Delete, name)?;
         let Acknowledge { number } = self.read_json(body, r#"{"number":7}"#).await?;
+        // The data group learns of an agent only when a host starts it.
+        let copy = name.clone();
+        let is_agent = self.look(move |_, cluster| Ok(cluster.named(&copy).is_some())).await?;
         let operation = data::Operation::Acknowledge(name, RequestNumber(number));
         let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
-        let detail = match decode(&self.ask(DATA, Some(command)).await?) {
+        let outcome = if is_agent { Some(Outcome::Fenced) } else { decode(&self.ask(DATA, Some(command)).await?) };
+        let detail = match outcome {
             Some(Outcome::Done) => return Ok(body::json(&json!({ "number": number }))),
             Some(Outcome::Fenced) => {
                 "an agent takes the effects for this name; stop it, or give the device another name"
@@ -80,9 +84,7 @@ impl Api {
     async fn mail(&self, look: impl FnOnce(&Mail) -> Value + Send + 'static) -> Result<Response, Problem> {
         self.catch_up_with(DATA).await?;
         let answer = self.with(|life| life.data().map(|data| look(data.mail()))).await?;
-        let text = answer.ok_or_else(Problem::stopped)?.to_string();
-        let charge = self.bodies.overdraw(text.len());
-        Ok(body::full(body::JSON, body::guarded(text, charge)))
+        Ok(self.large(&answer.ok_or_else(Problem::stopped)?))
     }
 }
 

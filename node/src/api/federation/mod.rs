@@ -117,6 +117,7 @@ pub(super) struct Api {
     metrics: Metrics,
     /// Calls to agents. An answered one counts as committed.
     calls: Mutex<Counters>,
+    census: Arc<Mutex<watch::Census>>,
 }
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
@@ -135,8 +136,8 @@ pub(crate) async fn serve(
     let limits = Limits::default();
     let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
     let sessions = Mutex::new(call::Sessions::new(seed));
-    let (metrics, calls) = (Metrics::new(), Mutex::default());
-    let api = Api { config, genesis, peers, life, limits, tokens, bodies, sessions, compiler, metrics, calls };
+    let (metrics, calls, census) = (Metrics::new(), Mutex::default(), Arc::default());
+    let api = Api { config, genesis, peers, life, limits, tokens, bodies, sessions, compiler, metrics, calls, census };
     match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
 }
 
@@ -167,7 +168,7 @@ impl Api {
             Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
             Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
         };
-        answer.map_err(|problem| self.or_global(id, problem))
+        answer.map_err(|problem| self.or_global(route, id, problem))
     }
 
     async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
@@ -199,6 +200,13 @@ impl Api {
         body::parse(&self.bodies.read(body, body::SMALL_BYTES, self.limits.stall).await?.0, shape)
     }
 
+    /// An answer that counts against the memory for bodies until it is sent.
+    fn large(&self, answer: &serde_json::Value) -> Response {
+        let text = answer.to_string();
+        let charge = self.bodies.overdraw(text.len());
+        body::full(body::JSON, body::guarded(text, charge))
+    }
+
     async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut Life) -> T + Send + 'static) -> Result<T, Problem> {
         self.life.with(work).await.ok_or_else(Problem::stopped)
     }
@@ -208,7 +216,8 @@ impl Api {
         &self,
         look: impl FnOnce(&Life, &Cluster) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.with(|life| look(life, life.cluster().ok_or_else(|| Problem::not_leader(life.connected_voter()))?)).await?
+        self.with(|life| look(life, life.cluster().ok_or_else(|| Problem::not_leader(life.connected_voters().next()))?))
+            .await?
     }
 
     async fn require_vote(&self) -> Result<(), Problem> {

@@ -4,6 +4,7 @@
 //! when a request says `?global=true`, or names an agent that the region lacks. A gateway calls its nodes by the names
 //! of their regions.
 
+use hyper::StatusCode;
 use hyper::http::request::Parts;
 use quorumscope_core::types::NodeId;
 use serde_json::Value;
@@ -31,6 +32,9 @@ impl Api {
             Route::Admin(Admin::Spawn) if !global => {
                 refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
             }
+            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => {
+                refused("mailboxes belong to a region; ask one of its nodes, such as with its client-REGION.toml")
+            }
             Route::Join
             | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
                 refused(
@@ -45,9 +49,17 @@ impl Api {
         Err(problem)
     }
 
-    /// The agent `id` may be a global one if the region lacks it.
-    pub(super) fn or_global(&self, id: &str, problem: Problem) -> Problem {
-        if self.is_in_region() && !id.is_empty() && problem.code() == "no-agent" { self.to_gateway() } else { problem }
+    /// The agent `id` may be a global one if the region lacks it. A request to end an agent does not go on to the
+    /// gateway, because its repetition would end the global agent of the same name.
+    pub(super) fn or_global(&self, route: Route, id: &str, problem: Problem) -> Problem {
+        match route {
+            _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
+            Route::Admin(Admin::End) => {
+                let detail = "no running agent of this region has this name; end a global agent by its id, such as g1";
+                Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
+            }
+            _ => self.to_gateway(),
+        }
     }
 
     /// The node's own gateway, or else any other that it reaches. On a gateway: itself.

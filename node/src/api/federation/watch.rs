@@ -4,6 +4,7 @@
 
 use std::time::Instant;
 
+use quorumscope_core::types::LogIndex;
 use quorumscope_federation::cluster::Cluster;
 
 use super::{Api, agents, nodes};
@@ -14,13 +15,43 @@ use crate::disk::lock;
 use crate::federation::{Decided, Figures};
 use crate::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 
+/// The counts of nodes by health and of agents by state, after one entry.
+///
+/// Both paths need no token, and counting holds up Raft. So the node counts at most once for each entry.
+#[derive(Clone, Default)]
+pub(super) struct Census {
+    index: Option<LogIndex>,
+    nodes: Vec<(String, f64)>,
+    agents: Vec<(String, f64)>,
+}
+
+impl Census {
+    fn of(&mut self, cluster: &Cluster) -> Self {
+        if self.index.replace(cluster.index) != Some(cluster.index) {
+            let nodes = cluster.roster.members().iter().map(|(node, it)| nodes::health(cluster, *node, it));
+            self.nodes = count(&["up", "suspect", "down", "leaving", "left", "quarantined"], nodes);
+            self.agents = count(&["pending", "placed", "moving", "ended"], cluster.agents.values().map(agents::state));
+        }
+        self.clone()
+    }
+
+    #[rustfmt::skip]
+    fn rows(self) -> Vec<Row> {
+        vec![
+            ("consensus.federation.nodes", "", "The federation's nodes.", Value::Gauges("health", self.nodes)),
+            ("consensus.federation.agents", "", "The federation's agents.", Value::Gauges("state", self.agents)),
+        ]
+    }
+}
+
 impl Api {
+    async fn figures(&self) -> Result<(Figures, Option<Census>), Problem> {
+        let census = self.census.clone();
+        self.with(move |life| (life.figures(), life.cluster().map(|cluster| lock(&census).of(cluster)))).await
+    }
+
     pub(super) async fn health(&self) -> Response {
-        let seen = self.with(|life| {
-            let states = life.cluster().into_iter().flat_map(|cluster| cluster.agents.values().map(agents::state));
-            (life.figures(), states.filter(|state| *state == "pending").count())
-        });
-        health::page(seen.await.ok().map(|(figures, pending)| {
+        health::page(self.figures().await.ok().map(|(figures, census)| {
             let mut checks = Checks::of(&self.config, &self.peers, &figures.readings);
             if figures.readings.is_empty() {
                 checks.consensus = Health::Healthy.because("the node has a lease");
@@ -29,7 +60,8 @@ impl Api {
             if figures.lease.0 == 0 {
                 checks.consensus.add(Health::Critical.because("the node has no lease from the cluster group"));
             }
-            if pending > 0 {
+            let agents = census.map(|it| it.agents).unwrap_or_default();
+            if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
                 checks
                     .capacity
                     .add(Health::Warning.because(format!("agents that wait for a node with room: {pending}")));
@@ -39,8 +71,8 @@ impl Api {
     }
 
     pub(super) async fn metrics(&self) -> Result<Response, Problem> {
-        let (figures, census) = self.with(|life| (life.figures(), life.cluster().map(census))).await?;
-        let of_voters = census.into_iter().chain(figures.decided.map(decisions)).flatten();
+        let (figures, census) = self.figures().await?;
+        let of_voters = census.map(Census::rows).into_iter().chain(figures.decided.map(decisions)).flatten();
         let mut all = self.metrics.meter.replicas(&self.peers, &figures.readings);
         all.extend(Metric::all(None, self.own(&figures).into_iter().chain(of_voters)));
         Ok(self.metrics.page(all))
@@ -65,17 +97,6 @@ impl Api {
             ("consensus.federation.call.latency", "s", "Time of the calls that an agent answered.", latency(&calls)),
         ]
     }
-}
-
-#[rustfmt::skip]
-fn census(cluster: &Cluster) -> Vec<Row> {
-    let nodes = cluster.roster.members().iter().map(|(node, admission)| nodes::health(cluster, *node, admission));
-    let nodes = count(&["up", "suspect", "down", "leaving", "left", "quarantined"], nodes);
-    let agents = count(&["pending", "placed", "moving", "ended"], cluster.agents.values().map(agents::state));
-    vec![
-        ("consensus.federation.nodes", "", "The federation's nodes.", Value::Gauges("health", nodes)),
-        ("consensus.federation.agents", "", "The federation's agents.", Value::Gauges("state", agents)),
-    ]
 }
 
 #[rustfmt::skip]

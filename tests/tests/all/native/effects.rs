@@ -4,23 +4,13 @@ use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{self, Caller, agent, ask};
+use quorumscope_tests::federation::{Caller, agent, ask};
 use serde_json::{Value, json};
 
-use super::binary;
+use super::federation::{insist, launch};
 
 /// The number 1, as the counter reads it.
 const ONE: &str = "\u{1}\0\0\0\0\0\0\0";
-
-/// Its logs are short, so a restart reads the mailboxes from a snapshot.
-fn launch(nodes: u16) -> Cluster {
-    let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
-    Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16))
-}
-
-fn insist(cluster: &Cluster, command: &str) -> String {
-    eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
-}
 
 fn mailbox(cluster: &Cluster, name: &str) -> Value {
     ask(cluster, &format!("GET /federation/mailboxes/{name}"), &Value::Null)
@@ -45,6 +35,7 @@ fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() 
     for name in ["own", "counter"] {
         let host = eventually("the agent has a host", || number(&agent(&cluster, name)["host"]));
         (0..2).for_each(|_| drop(relay.call(request.clone())));
+        eventually("an effect has run", || (mailbox(&cluster, "lamp")["waiting"] != 0).then_some(()));
         cluster.kill(&[host]);
         relay.repeat(request.clone());
         relay.call(request.clone());
@@ -92,6 +83,10 @@ fn a_full_mailbox_refuses_clients_holds_effects_back_and_shows_that() {
         cluster.insist(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status
     };
     assert_eq!(acknowledge(&cluster, "late"), 409, "an agent's effects are not a device's");
+    relay.call(json!({ "text": "unplaced x" }));
+    let unplaced = r#"{"name":"unplaced","program":"counter","cpu_milli":1000000}"#;
+    cluster.insist("POST /federation/agents", "", unplaced);
+    assert_eq!(acknowledge(&cluster, "unplaced"), 409, "an agent without a host keeps its effects too");
     cluster.token = cluster.run("keys token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
     let read = |path: &str| cluster.insist(&format!("GET /federation/mailboxes{path}"), "", "").status;
     assert_eq!([read("/lamp"), read("/late"), read(""), acknowledge(&cluster, "lamp")], [200, 403, 403, 403]);

@@ -110,6 +110,7 @@ fn joined_nodes_fetch_the_program_and_their_agent_outlives_leaving_and_quarantin
         });
 
         await_health(&cluster, node, 200, &[("consensus", "healthy"), ("connectivity", "healthy")]);
+        move_to(&cluster, "own", node);
         await_series(&cluster, node, &[("consensus_federation_copies", 1.0..=1.0)]);
 
         insist(&cluster, &format!("federation {command} n{node}"));

@@ -20,10 +20,9 @@ fn insist(cluster: &Cluster, region: &str, command: &str) -> String {
 }
 
 fn refused(cluster: &Cluster, command: &str, sentence: &str) {
-    let refusal = eventually(&format!("`{command}` is decided"), || {
-        Some(cluster.try_run(command).unwrap_err()).filter(|error| !error.contains("did not take the request"))
+    eventually(&format!("`{command}` is refused with `{sentence}`"), || {
+        cluster.try_run(command).unwrap_err().contains(sentence).then_some(())
     });
-    assert!(refusal.contains(sentence), "{command}: {refusal}");
 }
 
 fn served_in(answer: &Value) -> &'static str {
@@ -68,6 +67,8 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
     refused(&cluster, "agent run counter", "add --global");
     refused(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
     refused(&cluster, "agent run counter --data n5 --config cluster/client-eu.toml", "n5 is no node of this");
+    refused(&cluster, "agent stop visits --config cluster/client-eu.toml", "end a global agent by its id");
+    refused(&cluster, "agent mailboxes", "mailboxes belong to a region");
     refused(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 
     let eu = processes(&cluster, "eu");
@@ -100,7 +101,7 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
 
     cluster.start(3);
     global.increment();
-    let _ = within(&cluster, "eu", "agent stop visits --timeout 60s");
+    let _ = within(&cluster, "eu", "agent stop g1 --timeout 60s");
     eventually("the global agent is gone", || {
         (!insist(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
     });

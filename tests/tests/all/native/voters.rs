@@ -94,6 +94,27 @@ fn agents_outlive_all_founders_and_a_voter_with_an_empty_disk_gets_no_vote() {
 }
 
 #[test]
+fn two_voters_that_have_missed_the_replacement_of_all_others_find_the_new_ones() {
+    let mut cluster = launch(5);
+    eventually("all founders are up", || {
+        status(&cluster)["nodes"].as_array()?.iter().all(|node| node["health"] == "up").then_some(())
+    });
+    cluster.kill(&[1, 2]);
+    for (new, old) in [(6, 3), (7, 4), (8, 5)] {
+        add(&mut cluster, new);
+        insist(&cluster, &format!("federation promote n{new}"));
+        insist(&cluster, &format!("federation demote n{old}"));
+        cluster.kill(&[old]);
+    }
+    for node in [1, 2] {
+        cluster.start(node);
+    }
+    for node in [1, 2] {
+        cluster.await_applied(node, 0);
+    }
+}
+
+#[test]
 fn five_voters_store_a_program_of_the_largest_size() {
     let cluster = launch(5);
     let mut program = fs::read(cluster.site.folder.join("own.wat")).unwrap();
