@@ -144,7 +144,8 @@ export function inspector(state) {
   const agent = kind === "a" && state.frame.agents.find((it) => it.id === id);
   if (agent) return inspectAgent(state, agent);
   if (kind === "n" && state.frame.nodes[id - 1]) return inspectNode(state, id);
-  if (kind === "z" || kind === "r") return inspectArea(state, kind === "z" ? [id] : state.setup.regions[id - 1]);
+  const zones = { z: [id], r: state.setup.regions[id - 1] }[kind];
+  if (zones) return inspectArea(state, zones);
   return [KEY, "", ""];
 }
 

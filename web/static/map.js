@@ -61,7 +61,8 @@ const state = {
 const worker = new Worker(new URL("map-worker.js", import.meta.url), { type: "module" });
 let [queue, onAnswer, failure] = [Promise.resolve(), () => {}, null];
 worker.onmessage = ({ data }) => onAnswer(data);
-worker.onerror = ({ message = "map-worker.js did not load" }) => onAnswer((failure = { error: message }));
+worker.onerror = ({ message = "map-worker.js did not load" }) =>
+  onAnswer((failure = { error: state.frame ? `the engine has stopped: save or share the run, then reload (${message})` : message }));
 
 /** Runs a task after all earlier ones. Only such a task may call the engine, so none sees a run that is half changed. */
 function enqueue(task) {
@@ -135,6 +136,7 @@ function change(key, value) {
 async function act(step) {
   const { over, time, leaders } = state.frame;
   if (over) return tell("this run is over: undo an action, or go back in time");
+  if (state.goal !== null) return tell("the map is still computing: wait, or press Pause");
   await call("act", [step], (text) => {
     const unheard = /^(move|quarantine|end|leave|promote|demote)/.test(step) && leaders?.[0] === null;
     tell(unheard ? "the cluster has no leader, so nobody takes this command" : null);
@@ -151,6 +153,8 @@ async function seek(at) {
   if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
   else state.goal = at;
 }
+
+const isRunning = () => state.playing || state.goal > state.setup.start;
 
 /** The run waits at the first question that has no prediction. */
 const barrier = () => state.setup.questions[state.picks.length]?.at ?? Infinity;
@@ -315,7 +319,7 @@ function drawTransport({ time, end, over }, slow) {
   if ($("clock").textContent !== panels.seconds(time)) $("clock").textContent = panels.seconds(time);
   const pace = state.goal !== null ? "computing" : over ? "ended" : slow ? "slow motion" : state.playing ? "playing" : "paused";
   if ($("map").dataset.pace !== pace) $("map").dataset.pace = $("pace").textContent = pace;
-  const label = state.playing ? "Pause" : "Play";
+  const label = isRunning() ? "Pause" : "Play";
   if ($("play").ariaLabel !== label) $("play").ariaLabel = label;
   $("undo").disabled = state.undo.length === 0;
 }
@@ -344,9 +348,11 @@ function select(name) {
 /** What a button does, by its id or its `data-do`. */
 const COMMANDS = {
   play() {
-    if (!state.playing) pass();
-    state.clock = state.frame.time;
-    state.playing = !state.playing;
+    const wasRunning = isRunning();
+    if (!wasRunning) pass();
+    // A seek stops too, but not before the cluster has started.
+    if (state.goal !== null && wasRunning) state.goal = state.frame.time < state.setup.start ? state.setup.start : null;
+    Object.assign(state, { clock: state.frame.time, playing: !wasRunning });
   },
   async step() {
     pass();
@@ -368,7 +374,7 @@ const COMMANDS = {
     state.playing = true;
   },
   nextQuestion() {
-    if (state.page + 1 >= state.setup.questions.length) return;
+    if (state.picks.length <= state.page) return;
     Object.assign(state, { page: state.page + 1, playing: true });
     $("guide").scrollTop = 0;
   },
@@ -425,8 +431,10 @@ function onClick({ target, detail }) {
     select(pick);
     // From the keyboard, a selection leads on to its actions. Escape leads back.
     if (detail === 0) (drawPanels(), $("actions").querySelector("button, select")?.focus());
-  } else if (step) enqueue(() => act(step));
-  else if (tab) showTab(tab);
+  } else if (tab) showTab(tab);
+  // The second click of a double click may still meet the button of the old run.
+  else if (detail > 1 && (step || button?.dataset.do)) return;
+  else if (step) enqueue(() => act(step));
   else if (button) enqueue(() => COMMANDS[command]?.(argument));
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }

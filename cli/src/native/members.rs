@@ -214,8 +214,15 @@ fn status(status: &Value) -> String {
     };
     let (node, zone) = if is_global(status) { ("GATEWAY", "REGION") } else { ("NODE", "ZONE") };
     let head = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
+    let warning = match status["leaders"]["cluster"].is_null() {
+        true => format!(
+            "\n{} knows no leader, so all this may be old. Start a majority of the voters.",
+            text(&status["node"])
+        ),
+        false => String::new(),
+    };
     format!(
-        "{}agents: {}, pending: {}",
+        "{}agents: {}, pending: {}{warning}",
         table(head, items(&status["nodes"]).map(row)),
         status["agents"],
         status["pending"]

@@ -111,7 +111,7 @@ pub enum Fault {
     #[error("the program sent an effect to no name: use 1 to 64 letters, digits, - and _")]
     NoName,
     /// The data group has no room for an effect.
-    #[error("the mailbox of a receiver is full: start the receiver, or wait and send a new request")]
+    #[error("the mailbox of a receiver is full: `agent mailboxes` names it; start that receiver, or wait")]
     Full,
     /// The global data group has no receivers.
     #[error("a global agent cannot send effects: run the program in one region")]

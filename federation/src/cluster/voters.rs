@@ -70,7 +70,18 @@ impl Voters {
         self.votes.values().any(|vote| matches!(vote, Vote::Gaining | Vote::Losing))
     }
 
-    fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
+    /// Whether the other voters that are up keep a majority if this node loses its vote.
+    ///
+    /// A group removes a voter before its learners have caught up, so they do not help. A node in quarantine ends its
+    /// process `at_once`, perhaps before the groups have removed it. The others must then be a majority of all voters.
+    #[must_use]
+    pub fn can_spare(&self, node: NodeId, at_once: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
+        let others = self.with(&[Vote::Held]).into_iter().filter(|voter| *voter != node);
+        let all = if at_once { self.counted().len() } else { others.clone().count() };
+        others.filter(|voter| is_up(*voter)).count() > all / 2
+    }
+
+    pub(crate) fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
         self.votes.iter().filter(|(_, vote)| votes.contains(vote)).map(|(node, _)| *node).collect()
     }
 }
@@ -103,20 +114,15 @@ impl ClusterGroup {
     pub(super) fn on_demote(&mut self, node: NodeId) -> Result<(), Refusal> {
         self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
         if self.state.voters.wanted().contains(&node) {
-            // A group removes a voter before its learners have caught up, so they do not count.
-            let staying = self.state.voters.with(&[Vote::Held]).into_iter().filter(|voter| *voter != node);
-            self.keep_majority(node, staying.count())?;
+            self.keep_majority(node, false)?;
             self.become_vote(node, Vote::Losing);
         }
         Ok(())
     }
 
-    /// A node in quarantine ends its process, perhaps before the groups have removed it. So the others must be a
-    /// majority of the present voters too.
     pub(super) fn demote_for_quarantine(&mut self, node: NodeId) -> Result<(), Refusal> {
-        let counted = self.state.voters.counted();
-        if counted.contains(&node) {
-            self.keep_majority(node, counted.len())?;
+        if self.state.voters.counted().contains(&node) {
+            self.keep_majority(node, true)?;
             self.become_vote(node, Vote::Losing);
         }
         Ok(())
@@ -139,10 +145,8 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// Requires that the other voters that are up make a majority of so many.
-    fn keep_majority(&self, node: NodeId, of: usize) -> Result<(), Refusal> {
-        let others = self.state.voters.with(&[Vote::Held]).into_iter().filter(|voter| *voter != node);
-        let is_kept = others.filter(|voter| self.state.is_up(*voter)).count() > of / 2;
+    fn keep_majority(&self, node: NodeId, at_once: bool) -> Result<(), Refusal> {
+        let is_kept = self.state.voters.can_spare(node, at_once, |voter| self.state.is_up(voter));
         if is_kept || !self.rules.on(Rule::KeepMajority) { Ok(()) } else { Err(Refusal::NoMajority(node)) }
     }
 

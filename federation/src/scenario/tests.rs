@@ -123,6 +123,19 @@ fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
 }
 
 #[test]
+fn an_operators_mistakes_in_free_play_raise_no_false_alarm() {
+    for steps in [
+        "{ at = '2s', lose-disk = 'n1' }, { at = '3s', lose-disk = 'n2' }, { at = '4s', lose-disk = 'n3' }",
+        "{ at = '2s', join = 'expired' }, { at = '3s', crash = 'n5' }, { at = '4s', restart = 'n5' }",
+        "{ at = '2s', quarantine = 'n1' }, { at = '4s', join = 'valid' }",
+        "{ at = '2s', crash = 'n4' }, { at = '2100ms', promote = 'n4' }",
+        "{ at = '2s', lose-disk = 'n1' }, { at = '2100ms', demote = 'n3' }",
+    ] {
+        assert_eq!(played(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live().violation(), None, "{steps}");
+    }
+}
+
+#[test]
 fn each_error_names_its_position_and_what_to_write() {
     let cases = [
         ("nodes = ", "line 1, column 9: "),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quorumscope_core::types::{Incarnation, RequestNumber};
+use quorumscope_core::types::{Incarnation, LogIndex, RequestNumber};
 
 use super::machine::Packet;
 use super::world::{OUTSIDE, REVIEW, World};
@@ -174,8 +174,12 @@ impl World {
         if self.script.routes.is_empty() {
             return;
         }
-        let (observer, voters) = (self.observer.clone(), &self.script.data_voters);
+        let observer = self.observer.clone();
         let checker = &mut observer.borrow_mut().checker;
+        let voters = match checker.cluster.voters.index {
+            LogIndex::ZERO => self.script.data_voters.clone(),
+            _ => checker.cluster.voters.counted(),
+        };
         if self.now < self.calm + REVIEW {
             checker.mailboxes.owed = checker.mailboxes.posted;
         }

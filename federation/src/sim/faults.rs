@@ -104,7 +104,9 @@ impl World {
                 }
             }
             Action::Restart(node) => {
-                self.machine(node).into_iter().for_each(|machine| machine.gone &= machine.node.is_some());
+                self.machine(node)
+                    .into_iter()
+                    .for_each(|machine| machine.gone &= machine.node.is_some() || machine.barred);
                 self.at(now, Due::Start(node));
             }
             Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
@@ -142,13 +144,7 @@ impl World {
             Action::Leave(node) => self.operate(&Command::Leave(node)),
             Action::Promote(node) => self.operate(&Command::Promote(node)),
             Action::Demote(node) => self.operate(&Command::Demote(node)),
-            Action::LoseDisk(node) => {
-                let is_known = self.observer.borrow().checker.cluster.members.contains_key(&node);
-                if let Some(machine) = self.machine(node).filter(|_| is_known) {
-                    machine.lose_disk();
-                    self.at(now, Due::Start(node));
-                }
-            }
+            Action::LoseDisk(node) => self.lose_disk(node),
             Action::Upgrade(node) => {
                 self.old.0 &= !Nodes::of(&[node.0]).0;
                 if self.machine(node).and_then(|machine| machine.node.take()).is_some() {
@@ -187,8 +183,26 @@ impl World {
         }
     }
 
+    /// A majority of the founders with empty disks would found a second federation. The operator must not format the
+    /// disk that would make that majority.
+    fn lose_disk(&mut self, node: NodeId) {
+        let is_empty =
+            |id: &&NodeId| **id == node || self.machines.get(id.0 as usize - 1).is_some_and(|it| it.disk > 0);
+        let founds = |voters: &Vec<NodeId>| 2 * voters.iter().filter(is_empty).count() > voters.len();
+        let diskless = founds(&self.script.cluster_voters) || founds(&self.script.data_voters);
+        let is_known = self.observer.borrow().checker.cluster.members.contains_key(&node);
+        if let Some(machine) = self.machine(node).filter(|_| is_known) {
+            machine.lose_disk();
+            machine.diskless = diskless;
+            self.at(self.now, Due::Start(node));
+        }
+    }
+
     fn join(&mut self, invitation: Invitation) {
-        let (node, issuer) = (NodeId(self.machines.len() as u32 + 1), NodeId(1));
+        let (node, roster) =
+            (NodeId(self.machines.len() as u32 + 1), self.observer.borrow().checker.cluster.roster.clone());
+        let mut entitled = roster.members().iter().filter(|(_, it)| !it.quarantined && it.departure.is_none());
+        let issuer = entitled.next().map_or(NodeId(1), |(issuer, _)| *issuer);
         let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
         let wall = first.now(self.now).wall;
         let expires = if invitation == Invitation::Expired { Wall(0) } else { wall + Span::from_secs(12 * 3_600) };
@@ -199,7 +213,7 @@ impl World {
         let known = if invitation == Invitation::Stolen { [0; 32] } else { secret };
         self.add_machine(Some(Box::new(token.redeem(known, applicant(&self.script, node, *like)))));
         let is_valid = invitation == Invitation::Valid;
-        self.machine(node).into_iter().for_each(|machine| machine.gone = !is_valid);
+        self.machine(node).into_iter().for_each(|machine| (machine.gone, machine.barred) = (!is_valid, !is_valid));
         self.observer.borrow_mut().checker.invited.extend(is_valid.then_some(node));
         self.calm = self.calm.max(self.now + Span::from_secs(2));
     }

@@ -117,7 +117,7 @@ pub(super) struct Machine {
     config: Config,
     starts: Incarnation,
     /// How many disks it has lost.
-    disk: u32,
+    pub disk: u32,
     /// The cluster has refused its process. A real one ends then, so the replicas stop.
     pub refused: bool,
     /// The process, while it runs.
@@ -133,6 +133,10 @@ pub(super) struct Machine {
     pub wake: Option<Time>,
     /// It will never be up again.
     pub gone: bool,
+    /// The cluster refuses it for good, so a restart does not help.
+    pub barred: bool,
+    /// It has lost its disk, and gets no other.
+    pub diskless: bool,
 }
 
 impl Machine {
@@ -150,6 +154,8 @@ impl Machine {
             paused,
             wake: None,
             gone: false,
+            barred: false,
+            diskless: false,
         }
     }
 
@@ -188,7 +194,7 @@ impl Machine {
     /// Ends its process, and formats a new disk.
     pub fn lose_disk(&mut self) {
         (self.node, self.replicas, self.starts) = (None, [None, None], Incarnation(0));
-        (self.disk, self.gone) = (self.disk + 1, true);
+        (self.disk, self.gone, self.barred) = (self.disk + 1, true, true);
     }
 
     fn first_voters(&self, group: Group) -> &[NodeId] {

@@ -208,7 +208,7 @@ pub enum Action {
     Abort(AgentId),
     /// The operator shuts a node out.
     Quarantine(NodeId),
-    /// A new node asks to join with a token of n1.
+    /// A new node asks to join with a token of the first member that may invite.
     Join(Invitation),
     /// The operator ends an agent.
     End(AgentId),
@@ -222,6 +222,7 @@ pub enum Action {
     Promote(NodeId),
     /// The operator takes a node's vote.
     Demote(NodeId),
-    /// A node that has been up loses its disk, and starts again with a newly formatted one.
+    /// A node that has been up loses its disk, and starts again with a newly formatted one. It stays off if a majority
+    /// of the founders would then have empty disks.
     LoseDisk(NodeId),
 }

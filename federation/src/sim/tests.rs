@@ -80,6 +80,11 @@ fn shrinking_keeps_only_the_step_that_matters() {
 }
 
 #[test]
+fn a_device_gets_its_effects_after_all_founders_have_lost_their_votes() {
+    passes(&draw::heavy(6_200), "--seed 6200");
+}
+
+#[test]
 fn a_leader_in_quarantine_still_finds_a_dead_node() {
     use quorumscope_core::types::{NodeId, Span};
     use script::{Action, FOREVER, When};

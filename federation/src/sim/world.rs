@@ -20,11 +20,12 @@ use super::regions::{ABROAD, Border, gateway};
 use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
 use super::tell::Line;
 use super::{Coverage, Options, Report, Violation};
-use crate::cluster::{ClusterGroup, Health, Refusal, Role};
+use crate::cluster::{ClusterGroup, Health, Refusal, Role, Vote};
 use crate::data::DataGroup;
 use crate::detector::Probe;
 use crate::join::{Departure, Genesis};
 use crate::node::{Effect, Event, Group, Message};
+use crate::rules::Rule;
 use crate::types::{Resources, Version, Zone, decode, encode};
 
 /// The sender of the clients' and the operator's messages.
@@ -260,7 +261,9 @@ impl World {
 
     fn start(&mut self, node: NodeId) {
         let (now, seed, (program, blank)) = (self.now, self.rng.bits(), self.program(node));
-        let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none()) else { return };
+        let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none() && !machine.diskless) else {
+            return;
+        };
         machine.start(now, &blank, seed);
         (machine.paused, machine.wake) = ((now, false), Some(now));
         let mut process = machine.node.take().map(|process| self.connect(node, process));
@@ -383,14 +386,23 @@ impl World {
         self.at(self.now + REVIEW, Due::Review);
     }
 
-    /// An endless run may keep a cut or lose a majority for good. The cluster then owes no progress.
+    /// An endless run may keep a cut, lose a majority for good, or promote a dead node. The cluster then owes no progress.
     pub fn is_excused(&self) -> bool {
-        let runs = |id: &&NodeId| self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone);
-        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(runs).count() > voters.len();
-        let voters = &self.observer.borrow().checker.cluster.voters;
-        let whole = match voters.index {
+        let cluster = &self.observer.borrow().checker.cluster;
+        let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
+        let runs = |id: &NodeId| {
+            self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone) && !is_banned(id)
+        };
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(|id| runs(id)).count() > voters.len();
+        let with = |votes: &[Vote]| cluster.voters.with(votes);
+        let whole = match cluster.voters.index {
             LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
-            _ => has_majority(&voters.counted()),
+            // Without this rule the log is to blame if the voters that stay lack a majority.
+            _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
+            _ => {
+                let stages = [with(&[Vote::Held, Vote::Losing]), with(&[Vote::Held]), cluster.voters.wanted()];
+                stages.iter().all(|voters| has_majority(voters)) && with(&[Vote::Gaining]).iter().all(runs)
+            }
         };
         self.endless && !(whole && self.cuts.is_empty())
     }

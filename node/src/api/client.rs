@@ -255,7 +255,7 @@ impl Client {
 
     async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
         let deadline = Instant::now() + self.patience;
-        let (mut in_doubt, mut redirected) = (false, false);
+        let (mut in_doubt, mut redirected, mut told) = (false, false, None);
         loop {
             let (unknown, reason, leader) = match self.attempt(call).await {
                 Ok(answer) if answer.status().is_success() => return Ok(answer.into_body()),
@@ -267,6 +267,7 @@ impl Client {
                     let Problem { code, detail, leader_api } = problem;
                     match status.as_u16() {
                         307 | 408 | 429 | 500.. => {
+                            told = leader_api.is_none().then(|| detail.clone());
                             (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)
                         }
                         _ if in_doubt => return Err(ClientError::Unknown(detail)),
@@ -279,7 +280,11 @@ impl Client {
             // Two nodes may name each other for a moment, so only the first redirect in a row skips the pause.
             redirected = self.move_on(leader) && !redirected;
             if Instant::now() >= deadline && !redirected || in_doubt && call.kind == Kind::Admin {
-                return Err(if in_doubt { ClientError::Unknown(reason) } else { ClientError::Unavailable(reason) });
+                // A living node's refusal says more than the silence of a dead one.
+                return Err(match in_doubt {
+                    true => ClientError::Unknown(reason),
+                    false => ClientError::Unavailable(told.unwrap_or(reason)),
+                });
             }
             if !redirected {
                 sleep(PAUSE).await;

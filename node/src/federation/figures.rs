@@ -3,7 +3,7 @@
 use quorumscope_core::entry::Entry;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{Span, Wall};
-use quorumscope_federation::cluster::{Decision, Role};
+use quorumscope_federation::cluster::{Choice, Decision, Role};
 use quorumscope_federation::detector::Phi;
 
 use super::{CLUSTER, GROUPS, Life, Replica};
@@ -58,7 +58,10 @@ impl Decided {
                 Decision::Refuted(_) => self.refuted += 1,
                 Decision::Confirmed(_) => self.confirmed += 1,
                 Decision::Placed { role: Role::Target, .. } => self.moves_begun += 1,
-                Decision::Resumed(..) => self.moves_done += 1,
+                // The target also takes over if the source dies.
+                Decision::Resumed(..) | Decision::Placed { choice: Choice::Promoted(Role::Target), .. } => {
+                    self.moves_done += 1
+                }
                 Decision::Aborted(..) => self.moves_aborted += 1,
                 _ => {}
             }

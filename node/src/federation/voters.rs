@@ -26,6 +26,17 @@ impl Life {
         connected.map(|peer| peer.node).filter(|node| self.voters.contains(node))
     }
 
+    /// The index that the cluster group's next entry gets.
+    pub(crate) fn next_index(&self) -> Option<LogIndex> {
+        Some(self.groups.get(CLUSTER)?.raft().log().last_index().next())
+    }
+
+    /// This node, and while it leads the cluster group the followers that have stored the entry at this index.
+    pub(crate) fn have_stored(&self, index: LogIndex) -> Vec<NodeId> {
+        let progress = self.groups.read(CLUSTER, String::new()).into_iter().flat_map(|it| it.now.status.progress);
+        progress.filter(|follower| follower.matched >= index).map(|follower| follower.node).chain([self.id]).collect()
+    }
+
     /// Follows each tick of the host.
     pub(super) fn tend_voters(&mut self, now: Mono) {
         for (id, _) in GROUPS {

@@ -44,7 +44,11 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
   await press("Enter", "Escape");
   assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
-  while (!(await page.locator("#procedure").innerText()).includes("serves it")) await press(".");
+  while (!(await page.locator("#procedure").innerText()).includes("serves it")) {
+    const before = await page.locator("#clock").innerText();
+    await press(".");
+    await page.locator("#clock").filter({ hasNotText: before }).waitFor();
+  }
   assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
 
   await page.locator('#picture [data-pick="a1"]').press("Enter");

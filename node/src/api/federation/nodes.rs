@@ -134,7 +134,11 @@ impl Api {
     pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
         let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
         let quarantines = matches!(command(node), Command::Quarantine(_));
-        if let Err(problem) = self.decide(&command(node)).await {
+        let decided = async {
+            self.check_majority(&command(node)).await?;
+            self.decide(&command(node)).await
+        };
+        if let Err(problem) = decided.await {
             // A client repeats the request if it got no answer.
             let is_done = self.look(move |_, cluster| {
                 let member = cluster.roster.members().get(&node);

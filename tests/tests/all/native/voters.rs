@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorumscope_tests::cluster::Cluster;
+use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{Caller, status};
 use serde_json::json;
@@ -111,6 +111,25 @@ fn two_voters_that_have_missed_the_replacement_of_all_others_find_the_new_ones()
     }
     for node in [1, 2] {
         cluster.await_applied(node, 0);
+    }
+}
+
+#[test]
+fn a_voter_keeps_its_vote_although_the_log_still_calls_a_dead_one_up() {
+    let mut cluster = launch(3);
+    for command in ["demote", "quarantine"] {
+        let leader = eventually("all founders are up", || {
+            let status = status(&cluster);
+            let are_up = status["nodes"].as_array()?.iter().all(|node| node["health"] == "up");
+            number(&status["leaders"]["cluster"]).filter(|_| are_up)
+        });
+        let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        cluster.kill(&[dead]);
+        eventually("the leader refuses", || {
+            cluster.try_run(&format!("federation {command} n{other}")).unwrap_err().contains("majority").then_some(())
+        });
+        cluster.start(dead);
+        cluster.await_applied(dead, 0);
     }
 }
 
