@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
+use quorumscope_federation::detector::Phi;
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::scenario::{self, Player, Scenario};
 use quorumscope_federation::shard;
@@ -299,13 +300,14 @@ fn measure_detector() -> Result<(), Failure> {
         "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour\n",
         "method"
     ))?;
-    for (method, name) in Method::ALL {
-        for pause_ms in [0, 250, 500, 750, 1_000, 1_500, 2_000] {
-            let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
-            let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
-            let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
-            print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
-        }
+    let pauses = [0, 250, 500, 750, 1_000, 1_500, 2_000];
+    let usual = Method::ALL.into_iter().flat_map(|(method, name)| pauses.map(|pause| (method, name.to_owned(), pause)));
+    let hasty = (1..=6).map(|level| (Method::HastyGossip(Phi(level * 1_000)), format!("φ ≥ {level} over gossip"), 0));
+    for (method, name, pause_ms) in usual.chain(hasty) {
+        let point = detector::measure(method, Span::from_millis(pause_ms), Span::from_secs(HOURS * 3_600));
+        let (detection_ms, wrong) = (point.detection.0 / 1_000, point.false_verdicts);
+        let [hourly, least] = [wrong, point.long_pauses].map(|count| count as f64 / HOURS as f64);
+        print(&format!("{name:<32}{pause_ms:>10} ms{detection_ms:>13} ms{wrong:>24}{hourly:>9.2}{least:>23.2}\n"))?;
     }
     Ok(())
 }

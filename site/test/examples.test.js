@@ -93,7 +93,7 @@ const RUNNERS = {
   html: ({ code }) => inBrowser(`${code}<script src="quorum-scope.js"></script>`),
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
-    const command = file === "federation.toml" ? "federation run" : "run";
+    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : "run";
     // pages.test.js starts the figures.
     if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },

@@ -16,7 +16,7 @@ use std::collections::BinaryHeap;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 
-use crate::detector::{Detection, Detector, Probe};
+use crate::detector::{Detection, Detector, Phi, Probe};
 use crate::rules::Rules;
 use crate::topology::Timing;
 
@@ -38,12 +38,14 @@ pub enum Method {
     /// φ over heartbeat counters. Each node sends all it knows to one drawn peer in each probe interval, and gets that
     /// peer's in return.
     PhiGossip,
+    /// The same, with a verdict at this lower level of φ. Only that makes gossip as quick as probes.
+    HastyGossip(Phi),
     /// φ over direct probes, with indirect probes before the verdict. Nodes use this one.
     PhiIndirect,
 }
 
 impl Method {
-    /// All methods with their names.
+    /// The methods that wait for φ = 8 or a timeout, with their names.
     pub const ALL: [(Self, &str); 5] = [
         (Self::Fixed, "fixed timeout"),
         (Self::FixedIndirect, "fixed timeout, indirect probes"),
@@ -230,7 +232,12 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
         pauses: pauses(),
         flights: BinaryHeap::new(),
     };
-    let (tick, gossips, mut trials) = (timing.tick(), method == Method::PhiGossip, Rng::new(5, 3));
+    let gossips = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
+    let (tick, mut trials) = (timing.tick(), Rng::new(5, 3));
+    let judges = |detector: &Detector, now| match method {
+        Method::HastyGossip(level) => detector.levels(now).any(|(_, phi)| phi >= level),
+        _ => detector.verdicts().next().is_some(),
+    };
     let (mut counters, mut judged, mut false_verdicts, mut detection) = ([0; NODES], false, 0, (0, 0));
     for round in 0..length.0 / tick.0 {
         let now = Mono(round * tick.0);
@@ -243,12 +250,12 @@ pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
         let speakers =
             (0..NODES).filter(|node| gossips && (round + *node as u64).is_multiple_of(usual.probe.0 / tick.0));
         speakers.for_each(|node| network.gossip(now, node, &mut counters));
-        let verdict = detector.verdicts().next().is_some();
+        let verdict = judges(&detector, now);
         false_verdicts += u64::from(verdict && !core::mem::replace(&mut judged, verdict));
         judged = verdict;
         if trials.below(TRIAL_TICKS) == 0 {
             let (mut alone, mut time) = (detector.clone(), now);
-            while alone.verdicts().next().is_none() {
+            while !judges(&alone, time) {
                 time = time + tick;
                 alone.tick(time, |_, _| ());
             }
