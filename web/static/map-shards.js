@@ -62,9 +62,9 @@ export function procedure({ frame: { moving, clients, up } }) {
   const { range, from, to, driver, stage, outcome } = moving;
   const names = Object.keys(STAGES);
   const step = (name, index) => html`<li data-state="${outcome || index < names.indexOf(stage) ? "reached" : name === stage ? "current" : "ahead"}">${name}</li>`;
-  const under = up[driver - 1] ? STAGES[stage](moving) : "The next leader of the global group will go on from the logs.";
+  const under = up[driver - 1] ? STAGES[stage](moving) : "The global group's next leader goes on.";
   const doing = { done: `g${to} serves them.`, refused: `g${to} has refused them, and g${from} serves them again.` }[outcome] ?? under;
-  return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} ${up[driver - 1] ? "drives" : "drove it, and has no power"}</span>`}</p>
+  return html`<p><b>${slots(range)} from g${from} to g${to}</b> ${!outcome && html`<span class="quiet">n${driver} ${up[driver - 1] ? "drives" : "is off"}</span>`}</p>
     <ol>${names.map(step)}</ol><p class="doing">${doing}${waiting}</p>`;
 }
 
