@@ -53,8 +53,8 @@ pub enum Offence {
     /// `DiemBFT` v4: sent a timeout that hides a certificate that it had seen when it voted. An honest replica stores
     /// its highest certificate before it votes, and never lowers it. It never votes in a view after its timeout.
     HidCertificate,
-    /// In the hybrid's two rounds, it acknowledged two histories at one sequence number in one term. An honest replica
-    /// stores its acknowledgement and the links before it sends it.
+    /// The hybrid's two rounds: acknowledged two histories at one sequence number in one term. An honest replica stores
+    /// its acknowledgement and the links before it sends it.
     TwoHistories,
     /// The hybrid: named a prepare certificate, then voted in a later term or stopped without it or a higher one. An
     /// honest replica stores the certificate before it names it, and never lowers its rank. It acknowledges nothing in
@@ -66,7 +66,7 @@ pub enum Offence {
 }
 
 impl Offence {
-    /// All of them.
+    /// All offences.
     pub const ALL: [Self; 9] = [
         Self::TwoValues,
         Self::HidPrepared,

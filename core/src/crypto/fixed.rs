@@ -1,4 +1,4 @@
-//! How are hashes, keys and signatures written?
+//! Serialization of hashes, keys and signatures.
 //!
 //! Binary formats get raw bytes without a length. Human-readable formats get hexadecimal text. Display shows the first
 //! four bytes.

@@ -25,30 +25,30 @@ impl Hash256 {
 
 /// Hashes piece by piece.
 ///
-/// The pieces run together: where one of variable length is followed by another, its length goes before it, with
+/// The pieces are concatenated. If another piece follows one of variable length, hash that length first, with
 /// [`number`](Self::number).
 #[derive(Clone, Debug, Default)]
 pub struct Hasher256(Sha256);
 
 impl Hasher256 {
-    /// Of nothing yet.
+    /// An empty hasher.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes bytes as they are, without their length.
+    /// Appends bytes, without their length.
     pub fn update(&mut self, bytes: &[u8]) -> &mut Self {
         self.0.update(bytes);
         self
     }
 
-    /// Takes a number as eight bytes, the lowest first.
+    /// Appends a number as eight little-endian bytes.
     pub fn number(&mut self, number: u64) -> &mut Self {
         self.update(&number.to_le_bytes())
     }
 
-    /// The hash of all that was taken. More may follow.
+    /// The hash of the input so far. More input may follow.
     #[must_use]
     pub fn finish(&self) -> Hash256 {
         Hash256(self.0.clone().finalize().into())

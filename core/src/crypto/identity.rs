@@ -1,4 +1,4 @@
-//! Who signs, with what key?
+//! Identities, public keys and signatures.
 
 use core::fmt;
 
@@ -18,7 +18,7 @@ pub enum Identity {
 }
 
 impl Identity {
-    /// A byte for the sort and the number: two identities never have the same nine.
+    /// A unique encoding: one byte for the kind, then eight for the number.
     #[must_use]
     pub fn bytes(self) -> [u8; 9] {
         let (sort, number) = match self {
@@ -46,7 +46,7 @@ pub struct Signature(pub [u8; 64]);
 
 fixed!(Signature);
 
-/// An Ed25519 public key as it is written down; whether it is one shows when it is registered.
+/// An encoded Ed25519 public key. Registration validates it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey(pub [u8; 32]);
 

@@ -5,22 +5,17 @@
 //! claims. Executors verify all claims of a message, in batches, before a protocol sees it. [`Verified`] caches the
 //! claims that a node has verified.
 //!
-//! **One predicate.** A signature holds by the rules of ZIP 215: canonical `s`,
-//! any encoding of `R` that decodes, and the equation times the cofactor. Only
-//! with the cofactor do single and batch verification accept the same set; were
-//! they to differ, two honest nodes could disagree about one certificate.
-//! Registration is stricter than the predicate: see [`Ed25519Ring::register`].
+//! **One predicate.** A signature is valid by the rules of ZIP 215: canonical `s`, any encoding of `R` that decodes,
+//! and the equation times the cofactor. Single and batch verification accept the same set only with the cofactor. If
+//! they differed, two honest nodes could disagree about one certificate. Registration is stricter than the predicate:
+//! see [`Ed25519Ring::register`].
 //!
-//! **Why these crates.** `ed25519-dalek` 2 signs (RFC 8032); the predicate
-//! is in `ed25519/predicate.rs` over `curve25519-dalek` 4. Both are kept up
-//! (BSD-3-Clause), ask for no entropy, and use `sha2` 0.10 as the rest of the
-//! project does; their next major versions use 0.11. Passed over:
-//! `ed25519-dalek`'s own verification, which leaves the cofactor out, so that
-//! a batch and its parts can differ; `ed25519-zebra` 4, which has the predicate
-//! but decodes every key again for every batch, hands out the coefficients in
-//! the order of a hash map, and always brings the tables that the page does
-//! without (it judges ours in the tests); `ed25519-consensus` 2, which rests on
-//! a fork of the curve and on `sha2` 0.9.
+//! **Why these crates.** `ed25519-dalek` 2 signs (RFC 8032), and `ed25519/predicate.rs` verifies with
+//! `curve25519-dalek` 4. Both are maintained (BSD-3-Clause), need no entropy, and use `sha2` 0.10 like the rest of the
+//! project; their next major versions use 0.11. The verifier of `ed25519-dalek` omits the cofactor, so a batch and its
+//! parts can differ. `ed25519-zebra` 4 has the right predicate, and the tests compare ours with it. But it decodes
+//! every key for every batch, assigns coefficients in hash map order, and always includes tables that the page omits.
+//! `ed25519-consensus` 2 depends on a fork of the curve and on `sha2` 0.9.
 //!
 //! Not included: key storage, key generation, aggregate signatures (certificates are lists) and nonces (they belong to
 //! the channel). Read `statement` next.
@@ -40,19 +35,19 @@ pub use identity::{Identity, PublicKey, Signature};
 pub use statement::{Domain, Family, Statement};
 pub use verified::{Counts, Verified};
 
-/// A statement and who is said to have signed it.
+/// A statement, its alleged signer and the signature.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Claim {
-    /// Who is said to have signed.
+    /// The alleged signer.
     pub by: Identity,
-    /// What. Built anew from a message's fields by a node that judges it, never taken from the wire.
+    /// The statement. The verifying node rebuilds it from the message's fields and never takes it from the wire.
     pub statement: Statement,
     /// The signature.
     pub signature: Signature,
 }
 
 impl Claim {
-    /// What this signer says, signed.
+    /// Signs the statement with `signer`.
     pub fn new(signer: &dyn Signer, statement: Statement) -> Self {
         Self { by: signer.identity(), signature: signer.sign(&statement), statement }
     }
@@ -60,27 +55,26 @@ impl Claim {
 
 /// Signs for one identity.
 pub trait Signer: Debug + Send + Sync {
-    /// For whom.
+    /// The signer's identity.
     fn identity(&self) -> Identity;
 
-    /// The signature of a statement; always the same one for the same statement.
+    /// Signs a statement. The signature is deterministic.
     fn sign(&self, statement: &Statement) -> Signature;
 }
 
 /// Knows the keys of a cluster.
 pub trait Verifier: Debug + Send + Sync {
-    /// Do all of these claims hold?
+    /// Verifies all claims.
     ///
     /// # Errors
-    /// All or nothing: the error names the signer of the first claim that does not hold. One of an unknown signer
-    /// does not.
+    /// Names the signer of the first invalid claim. A claim of an unknown signer is invalid.
     fn verify(&self, claims: &[Claim]) -> Result<(), Forged>;
 }
 
-/// A claim that does not hold.
+/// An invalid claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a signature that is said to be of {by} does not hold")]
 pub struct Forged {
-    /// Who is said to have signed. It says nothing about who sent it.
+    /// The alleged signer, which need not be the sender.
     pub by: Identity,
 }

@@ -1,10 +1,9 @@
-//! Which bytes are signed?
+//! The canonical bytes that a signature covers.
 //!
-//! A fixed prefix with the version, the [`Domain`], the kind, then each field
-//! behind a byte for its sort. All have a fixed width, so two statements with
-//! different fields never have the same bytes, and what was signed for one
-//! cluster, configuration, instance, protocol or kind means nothing in another
-//! (domain separation). What is of variable length is signed by its hash.
+//! A statement consists of a fixed prefix with the version, the [`Domain`], the kind, and the fields, each after a type
+//! tag. All parts have a fixed width, so different statements never have the same bytes. A signature for one cluster,
+//! configuration, instance, protocol or kind is invalid in any other (domain separation). Data of variable length is
+//! signed by its hash.
 
 use core::fmt;
 
@@ -13,13 +12,13 @@ use smallvec::SmallVec;
 
 use super::hash::Hash256;
 
-/// Nothing else that one of our keys may ever sign begins so. Its last byte is the version of the encoding.
+/// Nothing else that our keys sign starts with this prefix. Its last byte is the version of the encoding.
 const PREFIX: &[u8; 12] = b"quorumscope\x01";
 
-/// Goes before a number.
+/// The type tag of a number.
 const NUMBER: u8 = 1;
 
-/// Goes before a hash.
+/// The type tag of a hash.
 const HASH: u8 = 2;
 
 /// The protocol that a statement belongs to.
@@ -33,18 +32,18 @@ pub enum Family {
     HotStuff = 2,
     /// Raft with certificates, and the switch.
     Hybrid = 3,
-    /// Requests of clients and the answers to them, whichever protocol orders them.
+    /// Client requests and their replies, in any protocol.
     Session = 4,
 }
 
-/// Where a statement means something; everywhere else it is forged.
+/// The scope of a statement. Its signature is invalid in any other domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Domain {
-    /// The cluster, by a number that no other one has.
+    /// The cluster's unique id.
     pub cluster: u64,
-    /// The number of the configuration: rises with each change of members.
+    /// The configuration number. It increases with each membership change.
     pub configuration: u64,
-    /// The instance of the protocol: rises with each switch.
+    /// The protocol instance. It increases with each switch.
     pub instance: u64,
     /// The protocol.
     pub family: Family,
@@ -55,7 +54,7 @@ pub struct Domain {
 pub struct Statement(SmallVec<[u8; 160]>); // four numbers and two hashes without an allocation
 
 impl Statement {
-    /// A statement of some kind without fields yet. Kinds are numbered by the protocol, each with the fields it has.
+    /// Starts a statement without fields. Each protocol numbers its kinds and defines their fields.
     #[must_use]
     pub fn new(domain: &Domain, kind: u8) -> Self {
         let mut bytes = SmallVec::from_slice(PREFIX);
@@ -66,7 +65,7 @@ impl Statement {
         Self(bytes)
     }
 
-    /// With one more number.
+    /// Appends a number.
     #[must_use]
     pub fn number(mut self, number: u64) -> Self {
         self.0.push(NUMBER);
@@ -74,7 +73,7 @@ impl Statement {
         self
     }
 
-    /// With one more hash.
+    /// Appends a hash.
     #[must_use]
     pub fn hash(mut self, hash: &Hash256) -> Self {
         self.0.push(HASH);
@@ -82,7 +81,7 @@ impl Statement {
         self
     }
 
-    /// What is signed.
+    /// The bytes to sign.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.0
@@ -119,7 +118,7 @@ mod tests {
     }
 
     fn fields() -> impl Strategy<Value = Vec<Field>> {
-        // Few values, all of whose bytes are small, so that sorts and numbers meet in the bytes.
+        // Uses few values with small bytes, so that field bytes collide with type tags.
         let byte = prop_oneof![Just(0u8), Just(NUMBER), Just(HASH)];
         let number = proptest::collection::vec(byte.clone(), 8)
             .prop_map(|bytes| Field::Number(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))));
@@ -134,7 +133,7 @@ mod tests {
         })
     }
 
-    /// What a statement says, read back from its bytes.
+    /// Parses a statement into its header and fields.
     fn read(bytes: &[u8]) -> Option<(Vec<u8>, Vec<Field>)> {
         let (head, mut rest) = bytes.split_at_checked(PREFIX.len() + 26)?;
         let mut fields = Vec::new();
@@ -176,7 +175,7 @@ mod tests {
         assert_ne!(numbers.bytes(), Statement::new(&domain, 0).hash(&Hash256::ZERO).bytes());
     }
 
-    /// Signatures in stores and traces rest on these bytes: a change of them needs a new version in the prefix.
+    /// Signatures in stores and traces depend on these bytes. A change needs a new version in the prefix.
     #[test]
     fn the_encoding_stays_as_it_is() {
         let domain = Domain { cluster: 1, configuration: 2, instance: 3, family: Family::HotStuff };

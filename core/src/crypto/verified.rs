@@ -1,55 +1,52 @@
-//! What has this node verified already?
+//! A cache of verified claims.
 //!
-//! Certificates come again inside other messages: a view change repeats what
-//! its sender has prepared, a proposal carries the certificate that every
-//! replica has just counted. A node remembers what held, by a hash of signer,
-//! statement and signature. Only what held is kept: were refusals kept too, a
-//! liar could fill the memory with them. Each node has its own, and one serves
-//! one [`Verifier`], which never gives an identity another key.
+//! Certificates recur inside other messages: a view change repeats its sender's prepare certificates, and a proposal
+//! carries the certificate that every replica has just counted. A node caches each valid claim by a hash of signer,
+//! statement and signature. It does not cache failures, because a liar could fill the cache with them. Each node has
+//! its own cache for one [`Verifier`], which never changes an identity's key.
 
 use std::collections::VecDeque;
 
 use super::{Claim, Forged, Hash256, Hasher256, Verifier};
 use crate::few;
 
-/// From so many new claims on they are put in their places together: one by one, each would move half of what is
-/// remembered.
+/// This many new claims or more are merged in one pass. Each single insertion would move half of the cache.
 const MANY: usize = 8;
 
 /// The most claims handled at once. This keeps the work linear in the number of claims in a message.
 const TOGETHER: usize = 512;
 
-/// A bounded memory of claims that held.
+/// A bounded cache of valid claims.
 #[derive(Clone, Debug)]
 pub struct Verified {
     capacity: usize,
     /// Sorted.
     known: Vec<Hash256>,
-    /// The same, the oldest first.
+    /// The same hashes, oldest first.
     order: VecDeque<Hash256>,
     counts: Counts,
 }
 
-/// What a memory has saved.
+/// Cache statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Claims that went to the verifier.
     pub verified: u64,
-    /// Claims that were found in the memory.
+    /// Cache hits.
     pub found: u64,
 }
 
 impl Verified {
-    /// Remembers this many claims at the most; with 0 none.
+    /// A cache of at most `capacity` claims. 0 disables it.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
         Self { capacity, known: Vec::new(), order: VecDeque::new(), counts: Counts::default() }
     }
 
-    /// Do all of these claims hold? Only what is not remembered is verified, and then remembered.
+    /// Verifies the claims that are not cached, and caches them.
     ///
     /// # Errors
-    /// That of the verifier, about the first claim that does not hold; then nothing of `claims` is remembered anew.
+    /// The verifier's error for the first invalid claim. No claim is then added to the cache.
     pub fn check(&mut self, verifier: &dyn Verifier, claims: &[Claim]) -> Result<(), Forged> {
         if self.capacity == 0 {
             self.counts.verified += claims.len() as u64; // counts of claims in memory fit
@@ -84,7 +81,7 @@ impl Verified {
         self.counts
     }
 
-    /// Remembers as [`remember`](Self::remember) does: of the same list none is older than another.
+    /// Like [`remember`](Self::remember) for a list. Claims of one list count as equally old.
     fn remember_all(&mut self, names: &[Hash256]) {
         let is_new = |name: &&Hash256| self.known.binary_search(name).is_err();
         let new = few::distinct(names.iter().filter(is_new).copied());
@@ -237,7 +234,7 @@ mod tests {
         assert_eq!(memory.counts(), counts(60, 24));
     }
 
-    /// Only `Signature([7; 64])` holds: no curve, so that long sequences are cheap.
+    /// Accepts only `Signature([7; 64])`. It uses no curve, so long sequences are cheap.
     #[derive(Debug)]
     struct Sevens;
 

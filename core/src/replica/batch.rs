@@ -21,7 +21,7 @@ pub struct Batch {
     hash: Hash256,
 }
 
-/// A batch as it travels: the receiver computes its hash.
+/// A batch on the wire. The receiver computes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     log_time: Option<Wall>,
@@ -41,7 +41,7 @@ impl From<Batch> for Parts {
 }
 
 impl Batch {
-    /// A batch of these bundles, stamped with a log time; without one it has no bundles either.
+    /// A batch of these bundles, stamped with a log time. A batch without a log time must have no bundles.
     #[must_use]
     pub fn new(log_time: Option<Wall>, bundles: Vec<Arc<Bundle>>) -> Self {
         let mut hasher = Hasher256::new();
@@ -54,19 +54,19 @@ impl Batch {
         Self { log_time, bundles, hash }
     }
 
-    /// Nothing to execute.
+    /// The null batch, which executes nothing.
     #[must_use]
     pub fn null() -> Self {
         Self::new(None, Vec::new())
     }
 
-    /// Whether it leaves no entry.
+    /// Whether the batch produces no entry.
     #[must_use]
     pub fn is_null(&self) -> bool {
         self.log_time.is_none() && self.bundles.is_empty()
     }
 
-    /// The stamp of its proposer.
+    /// The proposer's timestamp.
     #[must_use]
     pub fn log_time(&self) -> Option<Wall> {
         self.log_time
@@ -83,7 +83,7 @@ impl Batch {
         self.bundles.iter().flat_map(|bundle| bundle.proposals())
     }
 
-    /// How many requests.
+    /// The number of requests.
     #[must_use]
     pub fn len(&self) -> usize {
         self.bundles.iter().map(|bundle| bundle.proposals().len()).sum()
@@ -119,7 +119,7 @@ impl Batch {
         self.bundles.iter().for_each(|bundle| bundle.claims(cluster, claims));
     }
 
-    /// Its entries, which follow the index `last`, under the term that all honest nodes give them.
+    /// The batch's entries after the index `last`. All honest nodes must pass the same `term`.
     #[must_use]
     pub fn entries(&self, last: LogIndex, term: Term) -> Entries {
         self.entries_after(last, term, Wall(0))

@@ -28,7 +28,7 @@ impl Certificate {
         Self(list)
     }
 
-    /// Who signed.
+    /// The signers.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.0.iter().map(|(voter, _)| *voter)
     }

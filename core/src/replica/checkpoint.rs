@@ -19,18 +19,18 @@ use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 /// The statement kind of a checkpoint within a protocol's domain.
 pub const CHECKPOINT: u8 = 32;
 
-/// A state, by hash.
+/// Identifies a state by its position and hashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// The last batch (or height) that is executed in it.
+    /// The last executed batch (or height).
     pub sequence: Sequence,
-    /// The last entry that is applied to it.
+    /// The last applied entry.
     pub index: LogIndex,
     /// That entry's term.
     pub term: Term,
     /// That entry's log time.
     pub log_time: Wall,
-    /// The members.
+    /// The hash of the members.
     pub membership: Hash256,
     /// The machine's own digest of the state.
     pub digest: Digest,
@@ -53,7 +53,7 @@ impl Checkpoint {
         Self::with_hash(sequence, snapshot, Hash256::of(&snapshot.data))
     }
 
-    /// The same, if the hash of the snapshot's bytes is known.
+    /// Like `of`, with a precomputed hash of the snapshot's bytes.
     pub(crate) fn with_hash(sequence: Sequence, snapshot: &Snapshot, hash: Hash256) -> Self {
         let SnapshotMeta { index, term, log_time, membership, digest, .. } = &snapshot.meta;
         Self {
@@ -75,7 +75,7 @@ impl Checkpoint {
         SnapshotMeta { index, term, log_time, membership, digest, subscription: None }
     }
 
-    /// What a replica signs.
+    /// The statement that a replica signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         self.statement_of(CHECKPOINT, domain)
@@ -127,7 +127,7 @@ impl StableCheckpoint {
     }
 }
 
-/// What one voter has signed.
+/// One voter's signed checkpoint.
 #[derive(Clone, Copy, Debug)]
 struct Vote {
     voter: NodeId,

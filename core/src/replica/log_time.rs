@@ -11,14 +11,14 @@ use crate::types::{Span, Wall};
 /// How far a stamp may be off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tolerance {
-    /// Δ: how far the wall clocks of two honest nodes may be apart.
+    /// Δ: the largest skew between the wall clocks of two honest nodes.
     pub clocks: Span,
-    /// J: how far log time jumps from one batch to the next at the most.
+    /// J: the largest step of log time from one batch to the next.
     pub jump: Span,
 }
 
 impl Tolerance {
-    /// Whether a node whose wall clock shows `clock` believes a stamp that follows `previous`.
+    /// Whether a node whose wall clock shows `clock` accepts `stamp` after `previous`.
     #[must_use]
     pub fn believes(&self, clock: Wall, previous: Wall, stamp: Wall) -> bool {
         match self.only(clock, previous) {
@@ -30,13 +30,13 @@ impl Tolerance {
         }
     }
 
-    /// The stamp that an honest proposer gives to what follows `previous`.
+    /// The stamp that an honest proposer uses after `previous`.
     #[must_use]
     pub fn stamp(&self, clock: Wall, previous: Wall) -> Wall {
         self.only(clock, previous).unwrap_or_else(|| clock.max(previous).min(previous + self.jump))
     }
 
-    /// The one stamp that is believed while log time is ahead of the clock, or far behind it.
+    /// The only valid stamp while log time is ahead of the clock, or far behind it.
     fn only(&self, clock: Wall, previous: Wall) -> Option<Wall> {
         if previous - clock > self.clocks {
             return Some(previous);

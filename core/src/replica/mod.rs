@@ -45,6 +45,6 @@ use crate::types::NodeId;
 
 /// Provides signing keys. The laboratory has the keys of all its nodes, and a native node has only its own.
 pub trait Signers: Debug + Send + Sync {
-    /// The signer of this node; `None` where its key is not here, and then the node stays silent.
+    /// The signer of this node. `None` if this process lacks the key; the node then stays silent.
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>>;
 }

@@ -1,6 +1,6 @@
-//! What does a replica report?
+//! The events that a replica reports.
 //!
-//! The events of its own protocol, and those of the parts that all replicas share.
+//! They come from its own protocol, or from the parts that all replicas share.
 
 use super::{epoch, evidence};
 

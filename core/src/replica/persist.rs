@@ -19,21 +19,21 @@ pub(crate) struct Persist<H> {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
-    /// What the current step writes.
+    /// The current step's write.
     open: Option<Box<Write<H>>>,
-    /// Writes on their way, each with the last index of the log when it began.
+    /// Pending writes, each with the log's last index when it was issued.
     outstanding: VecDeque<(u64, LogIndex)>,
     /// Everything up to here is durable.
     durable: LogIndex,
 }
 
 impl<H: Default> Persist<H> {
-    /// Nothing is on its way, and the log is durable up to here.
+    /// Starts with no pending write and a log that is durable through `durable`.
     pub(crate) fn new(incarnation: Incarnation, durable: LogIndex) -> Self {
         Self { incarnation, issued: 0, completed: 0, open: None, outstanding: VecDeque::new(), durable }
     }
 
-    /// Up to where the log is durable.
+    /// The last durable index.
     pub(crate) fn durable(&self) -> LogIndex {
         self.durable
     }
@@ -58,7 +58,7 @@ impl<H: Default> Persist<H> {
         self.open().hard.get_or_insert_default()
     }
 
-    /// Entries follow the log.
+    /// Adds entries to this step's write.
     pub(crate) fn append(&mut self, entries: Entries) {
         let append = &mut self.open().append;
         if append.is_empty() {
@@ -68,14 +68,14 @@ impl<H: Default> Persist<H> {
         }
     }
 
-    /// The snapshot is part of this step's write, and the log goes on after `base`.
+    /// Adds a snapshot to this step's write. The log continues after `base`.
     pub(crate) fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: Base) -> Ticket {
         let open = self.open();
         (open.snapshot, open.compact) = (Some(snapshot), Some(base));
         open.ticket
     }
 
-    /// Entries after this one are not durable any more: a snapshot takes their place.
+    /// Marks the entries after `known` as not durable, because a snapshot replaces them.
     pub(crate) fn forget_after(&mut self, known: LogIndex) {
         self.durable = self.durable.min(known);
     }
@@ -94,7 +94,7 @@ impl<H: Default> Persist<H> {
         ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
     }
 
-    /// Ends the step's write, where there is one: `numbers` are those that each hard state says anew. Returns its ticket.
+    /// Issues the step's write, if any, and returns its ticket. `numbers` sets the fields that every write repeats.
     pub(crate) fn flush<M, E>(
         &mut self,
         numbers: impl FnOnce(&mut H),

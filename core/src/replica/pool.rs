@@ -1,4 +1,4 @@
-//! Which requests wait, and which were answered?
+//! The pool of pending requests, and the cache of replies.
 //!
 //! A replica keeps clients' bundles in order of arrival until they are executed. A proposer takes those that are not
 //! proposed yet. The pool also keeps each client's last replies, so it answers a retry without ordering it again (PBFT
@@ -8,8 +8,7 @@
 //! **No client crowds out the others.** The pool admits a bundle only if the client's share, including that bundle,
 //! does not exceed the remaining free space. Some space therefore always remains for a new client.
 //!
-//! Left out: when timers fire (they ask [`Pool::oldest`]), and who proposes.
-//! Read `batch` for what becomes of the bundles that are taken.
+//! Left out: timers (they use [`Pool::oldest`]) and the choice of the proposer. Read `batch` next.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,18 +21,18 @@ use crate::crypto::Hash256;
 use crate::protocol::{Effects, Outcome};
 use crate::types::{ClientId, Mono, RequestNumber};
 
-/// How much a pool holds.
+/// The limits of a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Limits {
-    /// Requests that wait. One client alone gets half of them.
+    /// Pending requests. A single client gets at most half.
     pub requests: u32,
-    /// Bytes of payload that wait. One client alone gets half of them.
+    /// Pending payload bytes. A single client gets at most half.
     pub bytes: u32,
     /// A request with a longer payload is refused for good.
     pub request_bytes: u32,
-    /// Replies of one client that are remembered.
+    /// Cached replies per client.
     pub replies: u32,
-    /// Clients whose replies are remembered; the one that was answered longest ago is forgotten first.
+    /// Clients with cached replies. The least recently answered is evicted first.
     pub clients: u32,
 }
 
@@ -46,15 +45,15 @@ impl Default for Limits {
 /// The pool's decision on an incoming bundle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It waits from now on.
+    /// The bundle is now pending.
     Pooled,
-    /// It waits already.
+    /// The bundle was already pending.
     Known,
     /// All of its requests were executed; these are the answers.
     Executed(Vec<Reply>),
     /// No room.
     Overloaded,
-    /// This request is longer than any may be.
+    /// A request exceeds the size limit.
     TooLarge {
         /// Its number.
         number: RequestNumber,
@@ -65,7 +64,7 @@ pub enum Admission {
     Malformed,
 }
 
-/// A bundle that waits.
+/// A pending bundle.
 #[derive(Clone, Debug)]
 struct Pending {
     /// Its place in the order of arrival.
@@ -75,16 +74,16 @@ struct Pending {
     is_proposed: bool,
 }
 
-/// What is known of one client.
+/// One client's share of the pool, and its cached replies.
 #[derive(Clone, Debug, Default)]
 struct Client {
-    /// Requests that wait.
+    /// Pending requests.
     requests: u64,
-    /// Bytes of payload that wait.
+    /// Pending payload bytes.
     bytes: u64,
-    /// When it was answered last, counted in answers; 0 for never.
+    /// The pool's answer count at this client's last answer; 0 for never.
     answered: u64,
-    /// The last ones, the oldest first.
+    /// Its latest replies, oldest first.
     replies: VecDeque<Reply>,
 }
 
@@ -92,13 +91,13 @@ struct Client {
 #[derive(Clone, Debug)]
 pub struct Pool {
     limits: Limits,
-    /// Sorted by their place.
+    /// In order of arrival.
     pending: VecDeque<Pending>,
     places: LiteMap<Hash256, u64>,
     clients: LiteMap<ClientId, Client>,
-    /// The place of the next one.
+    /// The arrival number of the next bundle.
     next: u64,
-    /// All before this place are proposed.
+    /// All bundles with a lower arrival number are proposed.
     proposed_before: u64,
     requests: u64,
     bytes: u64,
@@ -108,7 +107,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// An empty one.
+    /// An empty pool.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -219,7 +218,7 @@ impl Pool {
         taken
     }
 
-    /// Whether something waits that is not proposed yet.
+    /// Whether a pending bundle is not proposed yet.
     #[must_use]
     pub fn has_unproposed(&self) -> bool {
         self.has_unproposed_but(|_| false)
@@ -232,7 +231,7 @@ impl Pool {
         self.pending.range(start..).any(|pending| !pending.is_proposed && !waits(&pending.bundle))
     }
 
-    /// A node has proposed this bundle. Without effect where it does not wait here.
+    /// Marks a bundle as proposed, if it is pending.
     pub fn mark(&mut self, bundle: &Hash256) {
         if let Some(at) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(at)
@@ -241,7 +240,7 @@ impl Pool {
         }
     }
 
-    /// The proposal of this bundle came to nothing: it may be proposed again.
+    /// Marks a bundle as not proposed, because its proposal failed.
     pub fn undo(&mut self, bundle: &Hash256) {
         if let Some(at) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(at)
@@ -251,7 +250,7 @@ impl Pool {
         }
     }
 
-    /// All proposals that are not executed came to nothing.
+    /// Marks all pending bundles as not proposed.
     pub fn undo_all(&mut self) {
         for pending in &mut self.pending {
             pending.is_proposed = false;
@@ -259,7 +258,7 @@ impl Pool {
         self.proposed_before = 0;
     }
 
-    /// This bundle is executed: it waits no more. Without effect where it does not wait here.
+    /// Removes an executed bundle, if it is pending.
     pub fn executed(&mut self, bundle: &Hash256) {
         let Some(at) = self.position(bundle) else { return };
         let Some(Pending { bundle, .. }) = self.pending.remove(at) else { return };
@@ -276,14 +275,14 @@ impl Pool {
         }
     }
 
-    /// Nothing waits any more; replies are remembered.
+    /// Drops all pending bundles and keeps the replies.
     pub fn clear(&mut self) {
         while let Some(hash) = self.pending.front().map(|pending| pending.bundle.hash()) {
             self.executed(&hash);
         }
     }
 
-    /// Remembers the reply to an executed request, and forgets an older one where there are too many.
+    /// Caches the reply to an executed request, and evicts older replies beyond the limits.
     pub fn remember(&mut self, reply: Reply) {
         if self.limits.replies == 0 || self.limits.clients == 0 {
             return;
@@ -318,13 +317,13 @@ impl Pool {
         }
     }
 
-    /// The reply to this request, where it was executed and is remembered.
+    /// The cached reply to this request.
     #[must_use]
     pub fn reply(&self, client: ClientId, number: RequestNumber) -> Option<&Reply> {
         self.clients.get(&client)?.replies.iter().rev().find(|reply| reply.number == number)
     }
 
-    /// The replies to all requests of a bundle, where all are remembered.
+    /// The replies to all requests of a bundle, if all are cached.
     fn replies_to(&self, bundle: &Bundle) -> Option<Vec<Reply>> {
         let client = self.clients.get(&bundle.client())?;
         if client.replies.len() < bundle.proposals().len() {
@@ -339,12 +338,12 @@ impl Pool {
         self.pending.front().map(|pending| pending.arrived)
     }
 
-    /// All bundles that wait, the oldest first.
+    /// All pending bundles, oldest first.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.pending.iter().map(|pending| &pending.bundle)
     }
 
-    /// The bundle of this hash, where it waits here.
+    /// The pending bundle with this hash.
     #[must_use]
     pub fn get(&self, bundle: &Hash256) -> Option<&Arc<Bundle>> {
         self.pending.get(self.position(bundle)?).map(|pending| &pending.bundle)

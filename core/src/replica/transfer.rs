@@ -21,18 +21,18 @@ use super::Checkpoint;
 /// Asks for a part of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FetchChunk {
-    /// Of the snapshot with this hash.
+    /// The snapshot's hash.
     pub snapshot: Hash256,
-    /// From this byte on.
+    /// The offset of the first byte.
     pub offset: u64,
 }
 
 /// A part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Chunk {
-    /// Of the snapshot with this hash.
+    /// The snapshot's hash.
     pub snapshot: Hash256,
-    /// From this byte on.
+    /// The offset of the first byte.
     pub offset: u64,
     /// The bytes.
     #[serde(with = "crate::readable")]
@@ -52,15 +52,15 @@ impl FetchChunk {
 /// The result of receiving a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// It was of no use.
+    /// The chunk was unexpected or added nothing.
     Ignored,
-    /// More is needed: ask its sender on.
+    /// The snapshot is incomplete. Send this request to the same peer.
     More(FetchChunk),
-    /// All bytes are here, and they are the proven ones.
+    /// The snapshot is complete and matches the proof.
     Complete(Snapshot),
-    /// All bytes are here, and they are not the proven ones. The transfer begins anew with a node that is asked next.
+    /// The snapshot is complete but does not match the proof. The transfer restarts with the next peer.
     Forged {
-        /// The peer that sent them all; `None` where they came from several.
+        /// The peer that sent all chunks; `None` if several did.
         by: Option<NodeId>,
     },
 }
@@ -71,19 +71,19 @@ pub struct Transfer {
     proof: StableCheckpoint,
     members: Membership,
     assembly: Assembly,
-    /// Who is asked.
+    /// The peer that serves the chunks.
     source: NodeId,
-    /// Whether all bytes so far are of `source`.
+    /// Whether all bytes so far came from `source`.
     is_pure: bool,
-    /// Whether they have to be: another attempt has failed.
+    /// Whether all bytes must come from one peer, because an attempt has failed.
     must_be_pure: bool,
-    /// Whether any bytes are taken for the proven ones; for the laboratory alone.
+    /// Whether the hash check is skipped. Only the laboratory sets this.
     is_credulous: bool,
 }
 
 impl Transfer {
-    /// Begins to fetch the snapshot of a proven checkpoint from `source`. `None` where it is of other members, or
-    /// longer than `limit`.
+    /// Starts to fetch the snapshot of a proven checkpoint from `source`. `None` if `members` do not match the
+    /// checkpoint, or the snapshot is longer than `limit`.
     #[must_use]
     pub fn new(proof: StableCheckpoint, members: Membership, source: NodeId, limit: u32) -> Option<Self> {
         let Checkpoint { membership, bytes, .. } = proof.checkpoint;
@@ -100,25 +100,25 @@ impl Transfer {
         Self { is_credulous: true, ..self }
     }
 
-    /// What is fetched.
+    /// The checkpoint whose snapshot is being fetched.
     #[must_use]
     pub fn proof(&self) -> &StableCheckpoint {
         &self.proof
     }
 
-    /// Who is asked.
+    /// The peer that serves the chunks.
     #[must_use]
     pub fn source(&self) -> NodeId {
         self.source
     }
 
-    /// How many bytes are here.
+    /// The number of bytes received.
     #[must_use]
     pub fn received(&self) -> u64 {
         self.assembly.offset()
     }
 
-    /// What to ask for next.
+    /// The request for the next chunk.
     #[must_use]
     pub fn request(&self) -> FetchChunk {
         FetchChunk { snapshot: self.proof.checkpoint.snapshot, offset: self.assembly.offset() }

@@ -1,7 +1,7 @@
 //! Ed25519: a signer and a ring of public keys.
 //!
-//! Which signatures hold says `predicate`, alone and in batches alike; this
-//! file says whose key is taken, and when a batch pays.
+//! `predicate` decides which signatures are valid, alone or in a batch. This module registers keys and decides when to
+//! verify in a batch.
 
 mod predicate;
 #[cfg(test)]
@@ -15,24 +15,24 @@ use litemap::LiteMap;
 use super::{Claim, Forged, Identity, PublicKey, Signature, Signer, Statement, Verifier};
 use predicate::{Key, Signed};
 
-/// From this many claims on they are verified together. Two together take four fifths of what they take alone, a
-/// certificate of 64 half (`bench/src/bin/crypto.rs`); the sum pays from the start.
+/// The smallest number of claims to verify as a batch. A batch of two takes four fifths of the time of single checks,
+/// and a certificate of 64 takes half (the `crypto` benchmark).
 pub const BATCH_FROM: usize = 2;
 
-/// Signs for one identity (RFC 8032): no entropy, so one statement has one signature.
+/// Signs for one identity (RFC 8032). Signing needs no entropy, so a statement has one signature.
 pub struct Ed25519Signer {
     identity: Identity,
     key: SigningKey,
 }
 
 impl Ed25519Signer {
-    /// A signer with this secret, which the caller has drawn and keeps.
+    /// A signer with this secret key. The caller generates and stores the key.
     #[must_use]
     pub fn new(identity: Identity, secret: [u8; 32]) -> Self {
         Self { identity, key: SigningKey::from_bytes(&secret) }
     }
 
-    /// What others register to verify what this one signs.
+    /// The key that peers register to verify this signer's signatures.
     #[must_use]
     pub fn public_key(&self) -> PublicKey {
         PublicKey(self.key.verifying_key().to_bytes())
@@ -44,7 +44,7 @@ impl Ed25519Signer {
 }
 
 impl fmt::Debug for Ed25519Signer {
-    /// Without the secret.
+    /// Omits the secret key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ed25519Signer({}, {})", self.identity, self.public_key())
     }
@@ -66,10 +66,10 @@ pub struct Ed25519Ring {
     keys: LiteMap<Identity, Key>,
 }
 
-/// Why a public key is not taken.
+/// Why a public key is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// No point of the curve, or not in its canonical form.
+    /// The key is not a point of the curve, or its encoding is not canonical.
     #[error("the public key of {0} is not a canonical point of the curve: copy it again")]
     Malformed(Identity),
     /// The key is one of the eight small-order points, for which signatures can be forged.
@@ -87,8 +87,8 @@ impl Ed25519Ring {
     /// Registers an identity's key. Repeating a registration is allowed.
     ///
     /// # Errors
-    /// A key that is malformed or of small order, one that another node has (one signature would count as two
-    /// voices), or another one than the identity has.
+    /// The key is malformed or of small order, the identity already has a different key, or another identity has this
+    /// key (one signature would count as two votes).
     pub fn register(&mut self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
         let decoded = Key::new(key).ok_or(KeyError::Malformed(identity))?;
         if !decoded.is_canonical() {
@@ -121,8 +121,8 @@ impl Verifier for Ed25519Ring {
                 return Ok(());
             }
         }
-        // Alone, in order: a batch says that some claim does not hold, not which. A forged claim costs the batch on
-        // top of what verifying without batches would.
+        // A failed batch does not name the invalid claim, so verify each claim in order. A forged claim thus costs one
+        // batch more than single verification would.
         match claims.iter().find(|claim| !self.signed(claim).is_some_and(|signed| signed.holds())) {
             Some(claim) => Err(Forged { by: claim.by }),
             None => Ok(()),

@@ -3,13 +3,10 @@
 //! Given a key `A`, a signature `(R, s)` and a message `M`, with `k = SHA-512(R ‖ A ‖ M)`: `A` and `R` decode, in any
 //! encoding; `s` is below the order of the group, which prevents malleability; and `[8][s]B = [8]R + [8][k]A`.
 //!
-//! A batch asks the same of a random combination of all equations:
-//! `[8]([Σzs]B − Σ[z]R − Σ[zk]A) = 0`. Where each holds, so does the sum; where
-//! one does not, the sum holds with a chance of 2⁻¹²⁸ a guess. The coefficients
-//! `z` come from a hash of the whole batch: an attacker who changes anything in it, in
-//! order to fit the coefficients, changes them all. No entropy is needed, and
-//! every machine computes the same. Nothing here is secret, so nothing runs in
-//! constant time.
+//! A batch checks a random combination of all equations: `[8]([Σzs]B − Σ[z]R − Σ[zk]A) = 0`. If each equation holds, so
+//! does the sum. If one does not, the sum holds with probability 2⁻¹²⁸ per guess. The coefficients `z` come from a hash
+//! of the whole batch, so an attacker who adapts the batch to them changes them all. No entropy is needed, and every
+//! machine gets the same result. Nothing here is secret, so nothing runs in constant time.
 
 #[cfg(test)]
 mod tests;
@@ -32,7 +29,7 @@ pub(super) struct Key {
 }
 
 impl Key {
-    /// Any point of the curve in any encoding.
+    /// Accepts any point of the curve in any encoding.
     pub(super) fn new(bytes: PublicKey) -> Option<Self> {
         Some(Self { bytes, minus: -CompressedEdwardsY(bytes.0).decompress()? })
     }
@@ -50,7 +47,7 @@ impl Key {
     }
 }
 
-/// A signature with what it is of.
+/// A signature with its key and message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Signed<'a> {
     pub(super) key: &'a Key,
@@ -66,7 +63,7 @@ struct Parts {
 }
 
 impl Signed<'_> {
-    /// Does it hold, judged alone?
+    /// Verifies this signature alone.
     pub(super) fn holds(&self) -> bool {
         self.parts().is_some_and(|Parts { r, s, k }| {
             let expected = EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &self.key.minus, &s);
@@ -85,7 +82,7 @@ impl Signed<'_> {
     }
 }
 
-/// Do all of them hold? The same answer as of each alone.
+/// Verifies a batch. The result is the same as that of verifying each signature alone.
 pub(super) fn all_hold(batch: &[Signed<'_>]) -> bool {
     let Some(parts) = batch.iter().map(Signed::parts).collect::<Option<Vec<_>>>() else { return false };
     let seed = seed(batch, &parts);
@@ -118,7 +115,7 @@ fn seed(batch: &[Signed<'_>], parts: &[Parts]) -> Hash256 {
     hasher.finish()
 }
 
-/// 128 bits, as good as drawn after the batch was fixed.
+/// A 128-bit pseudorandom coefficient that depends on the whole batch.
 fn coefficient(seed: &Hash256, number: u64) -> Scalar {
     let hash = Hasher256::new().update(&seed.0).number(number).finish();
     let (low, _) = hash.0.split_first_chunk::<16>().expect("half of 32 bytes");

@@ -15,7 +15,7 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Hears the attestations of a message, as far as they are verified: what is known already is not.
+    /// Checks the attestations in a message. It skips those that were already known, because they were not verified.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         if !self.accuser.is_on() {
             return;
@@ -48,7 +48,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Passes evidence on and asks for its decision, where it is time.
+    /// Broadcasts the evidence that is due, and submits it for ordering.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
         let said = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in said {
@@ -58,8 +58,8 @@ impl<R: Rules> HotStuff<R> {
     }
 }
 
-/// Passes each attestation in a verified message to `take`, with its signer.
-/// A replica skips the verification of what it already knows: such a message must not come here.
+/// Passes each attestation in a verified message to `take`, with its signer. Never pass a message whose verification
+/// the replica skipped as already known.
 pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
     let voted = |vote: &Vote| Signed {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),

@@ -1,10 +1,10 @@
-//! What is a block?
+//! HotStuff's blocks.
 //!
 //! A block holds a batch and the certificate of its parent. The certificate defines the parent, so the two cannot
 //! disagree (HotStuff §4, Algorithm 1 "createLeaf"). The block's hash covers everything, including the certificate's
 //! signatures. A node that fetches a certified block by hash therefore verifies nothing in it.
 //!
-//! Read `message` next for certificates, `block_tree` for where blocks are kept.
+//! Read `message` next for certificates, `block_tree` for the storage of blocks.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct Block {
     hash: Hash256,
 }
 
-/// A block as it travels.
+/// A block on the wire.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     view: Term,

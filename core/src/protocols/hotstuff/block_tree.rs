@@ -1,4 +1,4 @@
-//! Where are blocks kept, and for how long?
+//! The tree of blocks in memory, and its bounds.
 //!
 //! Each block names its parent by hash (§4.2). The tree holds the blocks that may still commit. For lagging replicas,
 //! it also holds those committed since the last stable checkpoint. A block joins only if its parent is in the tree. It
@@ -19,20 +19,20 @@ use crate::types::Term;
 /// Blocks above a root.
 #[derive(Clone, Debug)]
 pub(super) struct BlockTree {
-    /// The block that all others follow, which need not be here: the first of all, or that of a checkpoint.
+    /// The ancestor of all blocks: the genesis block or a checkpoint's block. The tree need not hold it.
     root: Root,
     blocks: LiteMap<Hash256, Arc<Block>>,
     /// A proposal has shown all replicas that blocks up to this view are committed.
     told: Term,
-    /// Views of the blocks with requests that came after that.
+    /// The views of later blocks that hold requests.
     untold: Vec<Term>,
 }
 
-/// Where a tree begins.
+/// The root of a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Root {
     pub(super) view: Term,
-    /// Not known after the state was taken from a snapshot, until a block names it.
+    /// `None` after a snapshot was installed, until a block names it.
     pub(super) block: Option<Hash256>,
 }
 
@@ -61,7 +61,7 @@ impl BlockTree {
         self.root
     }
 
-    /// A certificate names the block that all others follow. Returns whether that is it.
+    /// Sets the root's hash from a certificate, unless it is known. Returns whether the root has this hash.
     pub(super) fn name_root(&mut self, block: Hash256) -> bool {
         *self.root.block.get_or_insert(block) == block
     }
@@ -70,7 +70,7 @@ impl BlockTree {
         self.blocks.get(hash)
     }
 
-    /// Whether this block is here, or is the root.
+    /// Whether this block is in the tree, or is the root.
     pub(super) fn knows(&self, hash: &Hash256) -> bool {
         self.root.block == Some(*hash) || self.blocks.contains_key(hash)
     }
@@ -79,7 +79,7 @@ impl BlockTree {
         self.blocks.get(&block.parent())
     }
 
-    /// Whether a block's parent is here.
+    /// Whether a block's parent is in the tree, or is the root.
     pub(super) fn connects(&self, block: &Block) -> bool {
         self.knows(&block.parent()) || (self.root.block.is_none() && block.justify().view == self.root.view)
     }
@@ -96,7 +96,7 @@ impl BlockTree {
         is_new
     }
 
-    /// The block of this hash and its ancestors, as far as they are here.
+    /// The block with this hash and its ancestors in the tree.
     pub(super) fn chain(&self, from: Hash256) -> impl Iterator<Item = &Arc<Block>> {
         core::iter::successors(self.blocks.get(&from), |block| self.blocks.get(&block.parent()))
     }
@@ -114,12 +114,12 @@ impl BlockTree {
         self.blocks.len()
     }
 
-    /// Removes what is not wanted.
+    /// Keeps only the wanted blocks.
     pub(super) fn retain(&mut self, wanted: impl Fn(&Block) -> bool) {
         self.blocks.retain(|_, block| wanted(block));
     }
 
-    /// The root is another one from here on; blocks that are not above it go.
+    /// Moves the root, and drops the blocks that are not above it.
     pub(super) fn move_root(&mut self, root: Root) {
         self.root = root;
         self.blocks.retain(|_, block| block.view() > root.view);

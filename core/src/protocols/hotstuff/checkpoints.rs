@@ -29,15 +29,15 @@ impl<R: Rules> HotStuff<R> {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
-    /// Asks for a snapshot where the application has just reached a checkpoint: the state is that one for a moment
-    /// only. Where one is being made still, this checkpoint is left to the others.
+    /// Asks for a snapshot at the checkpoint that application has just reached, before the state moves on. If a
+    /// snapshot is still in progress, this replica skips the checkpoint.
     pub(super) fn snapshot_at(&mut self, at: Execution, out: &mut Effects) {
         if self.snapshots.is_idle() && at.sequence > self.low() {
             self.snapshots.take(at, out);
         }
     }
 
-    /// A snapshot is made: what it is is signed and said.
+    /// Signs and broadcasts the checkpoint of a finished snapshot.
     pub(super) fn on_snapshot_taken(&mut self, taken: Taken, out: &mut Effects) {
         let (next, end) = (self.low().next(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
         let Some(taken) = self.snapshots.taken(&self.kernel, next, end, taken) else { return };
@@ -59,13 +59,13 @@ impl<R: Rules> HotStuff<R> {
         self.settle_checkpoint(out);
     }
 
-    /// Another replica says what its state is.
+    /// Handles a peer's signed checkpoint.
     pub(super) fn on_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
         let proven = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
         let (stable, sequence) = (self.low(), signed.checkpoint.sequence);
         let interval = u64::from(self.config.settings.checkpoint_interval);
         if sequence <= stable {
-            // It has not heard that this one is proven.
+            // The peer does not know that this checkpoint is stable.
             if let Some(proof) = self.stable.clone() {
                 out.send(from, Message::Stable(Box::new((*proof).clone())), None);
             }
@@ -83,7 +83,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Takes a proof. Returns whether it is news.
+    /// Records a checkpoint certificate. Returns whether it is the newest so far.
     pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) -> bool {
         let known = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
         if proof.checkpoint.sequence <= known {
@@ -94,7 +94,7 @@ impl<R: Rules> HotStuff<R> {
         true
     }
 
-    /// Where the newest proof is of a snapshot that is here, all before it goes.
+    /// Prunes the log and the blocks, if this replica has the snapshot of the newest proven checkpoint.
     fn settle_checkpoint(&mut self, out: &mut Effects) {
         let Some(proof) = self.proven.clone() else { return };
         let Checkpoint { sequence, index, term, log_time, .. } = proof.checkpoint;

@@ -16,7 +16,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// The block has the highest certificate: its grandparent may be committed by that.
+    /// Applies the commit rule to the block of the highest certificate. Its grandparent may commit.
     pub(super) fn commit_by(&mut self, third: &Block, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third).filter(|(first, _)| self.is_new(first)) else { return };
         if self.commits(views) {
@@ -26,23 +26,23 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// The block has a certificate that is not the highest: its grandparent may be committed by that too.
+    /// Applies the commit rule to a certified block below the highest certificate. Its grandparent may commit too.
     pub(super) fn commit_beside(&mut self, third: &Block, certificate: &Arc<QuorumCertificate>, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third) else { return };
-        // It always follows while the rules hold. Where the laboratory has switched one off, this is not what stops it.
+        // Always true while all rules are on. With a rule switched off, this check must not stand in for it.
         let follows = self.committed.block.is_none_or(|committed| self.tree.extends(first.hash(), committed));
         if !self.is_new(&first) || !self.commits(views) || !follows {
             return;
         }
         self.commit(&first, out);
         if self.is_over() {
-            // Of this instance nothing is wanted any more but the proof of its end.
+            // The instance has ended, so only the proof of its end still matters.
             self.high = Arc::clone(certificate);
             self.kernel.persist.changed();
         }
     }
 
-    /// The last three blocks of a chain: the first of them, and their views.
+    /// The grandparent of `third`, and the views of all three blocks.
     fn three_chain(&self, third: &Block) -> Option<(Arc<Block>, [Term; 3])> {
         let second = self.tree.parent(third)?;
         let first = self.tree.parent(second)?;
@@ -130,8 +130,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// What competes with the blocks that were just committed is given up. Committed blocks stay for those who lag
-    /// behind, as many as may be.
+    /// Drops the blocks that conflict with the newly committed ones. Committed blocks stay for lagging replicas, up to
+    /// `max_blocks`.
     fn prune(&mut self, known: Term, chain: &[Arc<Block>]) {
         let committed = self.committed.view;
         let is_dead = |block: &&Arc<Block>| {
@@ -146,7 +146,7 @@ impl<R: Rules> HotStuff<R> {
         if self.tree.len() <= self.config.settings.max_blocks as usize {
             return;
         }
-        // A quarter at once, so that it is seldom.
+        // Drops a quarter at once, so that this is rare.
         let Some(last) = self.committed.block else { return };
         let kept: Vec<_> = self.tree.chain(last).cloned().collect();
         for block in kept.iter().skip(1).rev().take(kept.len() / 4) {
@@ -155,8 +155,8 @@ impl<R: Rules> HotStuff<R> {
         self.tree.move_root(Root { view: self.root.view, block: self.root.block });
     }
 
-    /// Too many blocks: those that compete with the highest certificate's chain go. Should one of them be certified
-    /// after all, it is fetched.
+    /// Drops the blocks that conflict with the highest certificate's chain, because the tree is too large. The replica
+    /// fetches one again if it is certified after all.
     pub(super) fn drop_forks(&mut self) {
         let high = self.high.view;
         let chain: Vec<_> = self.tree.chain(self.high.block).map(|block| block.hash()).collect();
@@ -168,16 +168,16 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Asks for the application of what is durable here: all of the log is committed.
+    /// Asks the executor to apply the durable entries. The log holds only committed entries.
     pub(super) fn apply_ready(&mut self, out: &mut Effects) {
         if self.sync.installing.is_some() || self.held {
-            return; // The log speaks of the snapshot's state, which is not there yet.
+            return; // The log continues from a snapshot that is not restored yet.
         }
         let through = self.kernel.persist.durable().min(self.kernel.log.last_index());
         while let Some(at) = self.due.front().copied().filter(|at| at.last <= through) {
             self.kernel.apply_through(at.last, out);
             if self.is_end(at.sequence) && !self.snapshots.is_idle() {
-                return; // This one has to be made, whatever is being made still.
+                return; // The final snapshot must not be skipped, so wait for the current one.
             }
             self.due.pop_front();
             self.snapshot_at(at, out);
@@ -185,7 +185,7 @@ impl<R: Rules> HotStuff<R> {
         self.kernel.apply_through(through, out);
     }
 
-    /// After a restart: which committed blocks the entries belong to that are to be applied again.
+    /// After a restart, finds the committed blocks of the entries that must be applied again.
     pub(super) fn recover_executing(&mut self) {
         let Some(last) = self.committed.block else { return };
         let chain: Vec<_> = self.tree.chain(last).cloned().collect();

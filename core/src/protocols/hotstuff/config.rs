@@ -1,7 +1,6 @@
-//! Which settings does a HotStuff replica take, and which make sense?
+//! HotStuff's settings and their validation.
 //!
-//! [`Settings`] are plain data, for files; [`Config`] adds whose keys are here
-//! and which rules hold. Read `pacemaker` for what the times mean.
+//! [`Settings`] are plain data, for files; [`Config`] adds the keys and the rules. `pacemaker` explains the timeouts.
 
 use std::sync::Arc;
 
@@ -18,18 +17,17 @@ use crate::types::{NodeId, Span};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
-    /// How long a view may take before it is given up; doubles with each view that was given up since the last
-    /// commit.
+    /// The timeout of a view. It doubles with each failed view since the last commit.
     pub view_timeout: Span,
-    /// As far as it doubles: an attacker that makes views fail can hold the others back by so much and no more.
+    /// The cap on the timeout. It bounds the delay that an attacker can cause by making views fail.
     pub max_view_timeout: Span,
     /// After this long without an answer another replica is asked for missing blocks.
     pub fetch_retry: Span,
     /// Most requests in one block.
     pub max_batch_requests: u32,
-    /// Most bytes of payload in one block; one bundle goes however large it is.
+    /// Most payload bytes in one block. A block of one bundle may exceed it.
     pub max_batch_bytes: u32,
-    /// A checkpoint after so many blocks with entries; 0 for none.
+    /// The blocks with entries between two checkpoints; 0 disables checkpoints.
     pub checkpoint_interval: u32,
     /// Most blocks that are kept since the last checkpoint.
     pub max_blocks: u32,
@@ -37,11 +35,11 @@ pub struct Settings {
     pub max_blocks_per_answer: u32,
     /// Most bytes of a snapshot in one message.
     pub chunk_bytes: u32,
-    /// A longer snapshot is not taken in.
+    /// The largest snapshot that a replica fetches.
     pub max_snapshot_bytes: u32,
     /// Pending requests and remembered replies.
     pub pool: pool::Limits,
-    /// Which log times are believed.
+    /// The log times that a replica accepts.
     pub tolerance: Tolerance,
     /// Whether replicas look for evidence of lies, pass it on and ask for convictions.
     pub evidence: bool,
@@ -67,24 +65,24 @@ impl Default for Settings {
     }
 }
 
-/// What a replica starts with.
+/// A replica's configuration.
 #[derive(Clone, Debug)]
 pub struct Config<R = AllOn> {
-    /// The cluster; statements of another one mean nothing here.
+    /// The cluster's id. Signatures for another cluster are invalid.
     pub cluster: u64,
     /// The number of the configuration.
     pub configuration: u64,
     /// The instance of the protocol.
     pub instance: u64,
-    /// The voters, sorted, each once. They count at the first start: then a node's store says who they were.
+    /// The voters, sorted and distinct. They apply at the first start; afterwards a node's store names the voters.
     pub voters: Vec<NodeId>,
-    /// The state that it begins with, where that is not the empty one: proven to a node that starts it.
+    /// The initial state, unless it is empty. The caller has verified its proof.
     pub root: Option<Arc<Root>>,
     /// Times and bounds.
     pub settings: Settings,
-    /// Whose keys are here.
+    /// The signing keys that this process has.
     pub signers: Arc<dyn Signers>,
-    /// Which guards hold.
+    /// The rules that are on.
     pub rules: R,
 }
 
@@ -97,7 +95,7 @@ impl<R> Config<R> {
         Self { cluster, configuration: 0, instance: 0, voters, root: None, settings, signers, rules }
     }
 
-    /// Where the replicas' statements mean something.
+    /// The signature domain of this instance.
     #[must_use]
     pub fn domain(&self) -> Domain {
         let Self { cluster, configuration, instance, .. } = *self;
@@ -107,7 +105,7 @@ impl<R> Config<R> {
     /// Refuses settings that cannot work.
     ///
     /// # Errors
-    /// The first setting that does not make sense, and what to do about it.
+    /// The first invalid setting, with the remedy.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.voters.is_empty() {
             return Err(ConfigError::NoVoters);
@@ -123,7 +121,7 @@ impl Settings {
     /// Refuses settings that cannot work.
     ///
     /// # Errors
-    /// The first one that does not make sense, and what to do about it.
+    /// The first invalid setting, with the remedy.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = (self.view_timeout, self.max_view_timeout);
         if low == Span(0) || low > high {
@@ -141,7 +139,7 @@ impl Settings {
             return Err(ConfigError::Zero { name });
         }
         let (blocks, interval) = (self.max_blocks, self.checkpoint_interval);
-        // Between two checkpoints each block may need three more that are empty, and some are on their way.
+        // Each block between two checkpoints may need three empty blocks to commit, and a few more are in flight.
         if u64::from(blocks) < 4 * u64::from(interval) + 8 {
             return Err(ConfigError::Blocks { blocks, interval });
         }
@@ -162,7 +160,7 @@ pub enum ConfigError {
     /// The list is not sorted, or names a voter twice.
     #[error("voters must be sorted and named once each")]
     VotersUnsorted,
-    /// Nothing lies between the two.
+    /// The range is empty or starts at zero.
     #[error("view_timeout must be above zero and not above its cap, and is {} to {} microseconds", low.0, high.0)]
     ViewTimeout {
         /// The shortest.
@@ -170,26 +168,26 @@ pub enum ConfigError {
         /// The longest.
         high: Span,
     },
-    /// Nothing would ever go.
+    /// A limit of zero would stop everything.
     #[error("{name} must be above 0")]
     Zero {
-        /// Which setting.
+        /// The setting's name.
         name: &'static str,
     },
     /// A replica that lags by less than a checkpoint could not be helped.
     #[error("max_blocks ({blocks}) must be at least 4 x checkpoint_interval ({interval}) + 8")]
     Blocks {
-        /// Kept.
+        /// The value of `max_blocks`.
         blocks: u32,
-        /// Between two checkpoints.
+        /// The value of `checkpoint_interval`.
         interval: u32,
     },
     /// Clients would be refused while a block is only half full.
     #[error("pool.requests ({requests}) must be at least 2 x max_batch_requests ({batch})")]
     Pool {
-        /// Waiting.
+        /// The value of `pool.requests`.
         requests: u32,
-        /// In a block.
+        /// The value of `max_batch_requests`.
         batch: u32,
     },
 }

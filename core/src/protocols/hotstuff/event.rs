@@ -1,4 +1,4 @@
-//! What happened in HotStuff, and why?
+//! The events of a HotStuff replica.
 //!
 //! Events are typed, in the past tense, and carry the values that decided them. They only inform: dropping them changes
 //! no behaviour.
@@ -11,13 +11,13 @@ use crate::types::{LogIndex, NodeId, Span, Term, Wall};
 /// Something that a replica did or noticed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// The replica is in another view.
+    /// The replica entered a view.
     ViewEntered {
-        /// Which.
+        /// The view.
         view: Term,
-        /// Who leads it.
+        /// Its leader.
         leader: NodeId,
-        /// Why.
+        /// The reason.
         reason: ViewReason,
     },
     /// The leader proposed a block (§5).
@@ -39,7 +39,7 @@ pub enum Event {
         block: Hash256,
         /// The view of the block's parent.
         justify: Term,
-        /// The view of what the voter is locked on.
+        /// The view of the voter's locked block.
         lock: Term,
     },
     /// A replica did not vote.
@@ -48,7 +48,7 @@ pub enum Event {
         view: Term,
         /// For this block.
         block: Hash256,
-        /// Why.
+        /// The reason.
         reason: VoteRefusal,
     },
     /// A vote arrived.
@@ -57,25 +57,25 @@ pub enum Event {
         view: Term,
         /// For this block.
         block: Hash256,
-        /// Whose.
+        /// The voter.
         voter: NodeId,
-        /// How many are here.
+        /// The votes so far.
         have: u32,
-        /// How many must be.
+        /// The quorum size.
         needed: u32,
         /// Whether it came inside a timeout.
         in_timeout: bool,
     },
-    /// Enough votes are here (§4.2, "QC").
+    /// A quorum has voted for a block (§4.2, "QC").
     CertificateFormed {
         /// The block's view.
         view: Term,
         /// The block.
         block: Hash256,
-        /// Who voted.
+        /// The voters.
         voters: Vec<NodeId>,
     },
-    /// The highest certificate is another one.
+    /// The replica has a new highest certificate.
     HighCertificate {
         /// Its block's view.
         view: Term,
@@ -89,7 +89,7 @@ pub enum Event {
         /// The block.
         block: Hash256,
     },
-    /// A block has two certified descendants in the two views that follow: it is committed, with all before it (§5).
+    /// A block and its ancestors are committed: it has certified descendants in the next two views (§5).
     Committed {
         /// Its view.
         view: Term,
@@ -100,90 +100,90 @@ pub enum Event {
         /// The last entry of the log now.
         index: LogIndex,
     },
-    /// Three certified blocks follow each other, and yet nothing is committed: their views do not (§5).
+    /// A chain of three certified blocks commits nothing, because their views are not consecutive (§5).
     CommitHeld {
         /// Their views, the oldest first.
         views: [Term; 3],
     },
-    /// A view has brought nothing in time, or enough others say so.
+    /// The replica timed out in a view: its timer expired, or f+1 others had timed out.
     TimedOut {
-        /// Which.
+        /// The view.
         view: Term,
-        /// How long it was waited for.
+        /// The length of the timeout.
         waited: Span,
-        /// How many others had given it up before.
+        /// How many others had timed out before.
         others: u32,
     },
     /// A timeout arrived.
     TimeoutCounted {
-        /// Of this view.
+        /// The view.
         view: Term,
-        /// Whose.
+        /// The sender.
         voter: NodeId,
-        /// How many are here.
+        /// The timeouts so far.
         have: u32,
-        /// How many must be.
+        /// The quorum size.
         needed: u32,
     },
-    /// Enough timeouts are here (DiemBFT v4, "TC").
+    /// A quorum has timed out in a view (DiemBFT v4, "TC").
     TimeoutCertificateFormed {
-        /// Which view is given up.
+        /// The view.
         view: Term,
-        /// The view of the highest certificate that they tell of.
+        /// The view of the highest certificate that the timeouts report.
         highest: Term,
     },
-    /// A certified block is not here: it was asked for.
+    /// The replica requested a missing certified block.
     FetchBegan {
-        /// Which.
+        /// The block.
         block: Hash256,
-        /// Of which view its certificate is.
+        /// The view of its certificate.
         view: Term,
-        /// Who was asked.
+        /// The peer that was asked.
         from: NodeId,
     },
-    /// Missing blocks are here.
+    /// The missing blocks have arrived.
     Fetched {
-        /// How many.
+        /// The number of blocks.
         blocks: u64,
         /// The view of the newest.
         view: Term,
     },
-    /// A state is proven by a quorum: what is before it may go.
+    /// A quorum has signed a checkpoint. The blocks before it may be discarded.
     CheckpointStable {
         /// The last entry in it.
         index: LogIndex,
-        /// Who signed.
+        /// The signers.
         signers: Vec<NodeId>,
     },
-    /// What is missing is gone everywhere: the proven state is fetched instead.
+    /// The replica fetches a proven snapshot, because the blocks that it lacks are pruned.
     TransferBegan {
         /// The last entry in it.
         index: LogIndex,
-        /// From whom.
+        /// The peer that serves it.
         from: NodeId,
         /// Its length in bytes.
         bytes: u64,
     },
     /// The bytes that arrived are not the proven state.
     TransferSpoilt {
-        /// Who sent them all; `None` where they came from several.
+        /// The sender of all chunks; `None` if there were several.
         by: Option<NodeId>,
     },
-    /// A proven state takes the place of log and state.
+    /// A proven snapshot replaces the log and the state.
     StateInstalled {
         /// The last entry in it.
         index: LogIndex,
     },
-    /// A message was of no use.
+    /// The replica ignored a message.
     Ignored {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// Why.
+        /// The reason.
         reason: IgnoreReason,
     },
-    /// A message came with a signature that does not hold.
+    /// A message had an invalid signature.
     Forged {
-        /// On whose channel.
+        /// The peer on whose channel it arrived.
         from: NodeId,
     },
 }
@@ -195,7 +195,7 @@ pub enum ViewReason {
     Started,
     /// The view before has a certificate.
     Certificate,
-    /// The view before was given up by a quorum.
+    /// A quorum timed out in the previous view.
     TimeoutCertificate,
     /// The replica's own timer expired, and it did not wait for a quorum (the rule of timeout certificates is off).
     Alone,
@@ -204,9 +204,9 @@ pub enum ViewReason {
 /// Why a replica did not vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum VoteRefusal {
-    /// It has voted in that view, or has given it up.
+    /// It has voted or timed out in that view.
     Voted {
-        /// No vote up to this view any more.
+        /// It no longer votes in views up to this one.
         voted: Term,
     },
     /// The block neither follows the locked one nor brings a later certificate (Algorithm 1, "safeNode").
@@ -216,9 +216,9 @@ pub enum VoteRefusal {
         /// The view of the lock.
         lock: Term,
     },
-    /// The block's log time is not believed.
+    /// The block's log time is outside the tolerance.
     LogTime {
-        /// What the leader stamped.
+        /// The leader's timestamp.
         stamp: Wall,
         /// The voter's own clock.
         clock: Wall,

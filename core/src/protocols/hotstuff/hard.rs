@@ -16,7 +16,7 @@ use crate::replica::{Checkpoint, StableCheckpoint, epoch};
 use crate::storage::Hard;
 use crate::types::{LogIndex, Sequence, Term, Wall};
 
-/// A committed block, and what was committed with it.
+/// A commit point: a committed block and the log position after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
     /// Its view.
@@ -32,7 +32,7 @@ pub struct Committed {
 }
 
 impl Default for Committed {
-    /// The block before all others.
+    /// The genesis block.
     fn default() -> Self {
         let (view, block) = (Term(0), Some(Hash256::ZERO));
         Self { view, block, sequence: Sequence(0), index: LogIndex::ZERO, log_time: None }

@@ -18,7 +18,7 @@ use crate::rules::Rules;
 use crate::snapshot::Snapshot;
 use crate::types::{Mono, NodeId, Now};
 
-/// A snapshot on its way.
+/// An incoming snapshot.
 #[derive(Clone, Debug)]
 pub(super) struct Incoming {
     transfer: Transfer,
@@ -26,7 +26,7 @@ pub(super) struct Incoming {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// A peer has no blocks from before this checkpoint, or helps with a proof.
+    /// Handles a checkpoint certificate. Its sender has pruned the requested blocks, or answers an old checkpoint vote.
     pub(super) fn on_stable(&mut self, now: Now, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
         if !proof.is_proven_after(self.config.root.as_deref(), &self.quorum) {
             return Self::ignore(from, IgnoreReason::Malformed, out);
@@ -63,7 +63,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn retry_transfer(&mut self, now: Now, out: &mut Effects) {
         let Some(incoming) = &self.sync.incoming else { return };
         if incoming.transfer.proof().checkpoint.sequence <= self.committed.sequence && !self.held {
-            // The blocks have come after all.
+            // The blocks have arrived after all.
             self.sync.incoming = None;
             return;
         }
@@ -112,7 +112,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Puts a proven state in the place of the log. The state machine follows once it is durable: a restart in
+    /// Replaces the log with a proven snapshot. The state machine is restored only once that is durable: a restart in
     /// between must find either the old log and state or the new ones.
     fn install(&mut self, proof: &Arc<StableCheckpoint>, snapshot: Snapshot, out: &mut Effects) {
         let (base, log_time) = (snapshot.meta.base(), Some(snapshot.meta.log_time));
@@ -146,7 +146,7 @@ impl<R: Rules> HotStuff<R> {
         self.commit_certified(out);
     }
 
-    /// A snapshot that was taken in is durable: the state is restored from it, and blocks after it come next.
+    /// Restores the state from a fetched snapshot once it is durable, then fetches the later blocks.
     pub(super) fn restore_if_durable(&mut self, now: Now, out: &mut Effects) {
         if let Some((ticket, index)) = self.sync.installing
             && self.kernel.persist.is_complete(ticket)

@@ -28,48 +28,48 @@ use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Sequence, Span, Term};
 
-/// How an instance ends.
+/// The end of an instance.
 #[derive(Clone, Debug)]
 pub(super) struct End {
     /// The last block that is executed.
     pub(super) at: Committed,
-    /// Who votes after it.
+    /// The members of the next instance.
     pub(super) members: Membership,
-    /// When its proof is said again, and how often that was done.
+    /// The time of the next broadcast of the final certificate, and the number of broadcasts so far.
     say_at: Mono,
     said: u32,
 }
 
 impl<R> Config<R> {
-    /// The block before all others.
+    /// The genesis block.
     pub(super) fn beginning(&self) -> Committed {
         let root = self.root.as_ref();
         root.map_or_else(Committed::default, |root| Committed::before(&root.stable.checkpoint, &self.domain()))
     }
 
-    /// Whether this is the state that it begins with.
+    /// Whether this checkpoint is the instance's initial state.
     pub(super) fn is_root(&self, proof: &StableCheckpoint) -> bool {
         self.root.as_ref().is_some_and(|root| *root.stable == *proof)
     }
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// What entries of a block carry as their term.
+    /// The term of the entries of a block in this view.
     pub(super) fn term_of(&self, view: Term) -> Term {
         view.in_instance(self.config.instance)
     }
 
-    /// The view of a block whose entries carry this term; 0 where they are of an instance before.
+    /// The view of a block whose entries have this term; 0 for an earlier instance.
     pub(super) fn view_of(&self, term: Term) -> Term {
         if term < self.term_of(Term(0)) { Term(0) } else { term.within_instance() }
     }
 
-    /// Who votes after this block, where it is one that ends the instance.
+    /// The next members, if this block ends the instance.
     pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(InvalidChange)) -> Option<Membership> {
         self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
     }
 
-    /// A block is executed: it may be the end.
+    /// Checks whether an executed block ends the instance, and reports it.
     pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
         let has_ended = self.end.is_some();
         self.look_for_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
@@ -79,7 +79,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Takes note of a committed block: it may be the end.
+    /// Records the end of the instance if this committed block changes the members.
     pub(super) fn look_for_end(&mut self, at: Committed, block: &Block, void: impl FnMut(InvalidChange)) {
         if self.end.is_none()
             && let Some(members) = self.changed_by(block, void)
@@ -94,17 +94,17 @@ impl<R: Rules> HotStuff<R> {
         self.end.as_ref().is_some_and(|end| end.at.sequence == sequence)
     }
 
-    /// Whether nothing more is executed.
+    /// Whether execution has ended.
     pub(super) fn is_over(&self) -> bool {
         self.end.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
-    /// When the proof of the end is said again.
+    /// The time of the next broadcast of the final certificate.
     pub(super) fn end_deadline(&self) -> Option<Mono> {
         self.end.as_ref().filter(|_| self.is_over()).map(|end| end.say_at)
     }
 
-    /// Says to all what proves the end.
+    /// Broadcasts the final certificate, if that is due.
     pub(super) fn say_end(&mut self, now: Now, out: &mut Effects) {
         let settings = &self.config.settings;
         let is_over = self.is_over();
@@ -115,7 +115,7 @@ impl<R: Rules> HotStuff<R> {
         self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
     }
 
-    /// Nothing is ordered any more. Shows the end to one that has not seen it.
+    /// Ignores a message after the end, and sends the final certificate to a peer that is still in a view.
     pub(super) fn show_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
         let goes_on = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
         if goes_on && self.may_answer(now, to) {
@@ -124,23 +124,23 @@ impl<R: Rules> HotStuff<R> {
         Self::ignore(to, IgnoreReason::Outdated, out);
     }
 
-    /// Whether it waits for the state that the instance begins with, and can ask for it.
+    /// Whether the replica lacks the instance's initial state, and can request it.
     pub(super) fn lacks_root(&self) -> bool {
         let is_idle = self.sync.incoming.is_none() && self.sync.installing.is_none() && !self.sync.is_hopeless;
         self.held && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
-    /// Whether this one may have the state that it lacks: it has signed it.
+    /// Whether this replica lacks the initial state and `node` has signed it.
     pub(super) fn gives_root(&self, node: NodeId) -> bool {
         self.held && self.sources().contains(&node)
     }
 
-    /// Who has signed the state that the instance begins with.
+    /// The signers of the instance's initial state.
     fn sources(&self) -> &[NodeId] {
         self.config.root.as_ref().map_or(&[], |root| &root.sources)
     }
 
-    /// Asks for the state that the instance begins with, where it is lacking: first those who have signed it.
+    /// Requests the instance's initial state if it is missing, first from its signers.
     pub(super) fn ask_for_root(&mut self, now: Now, out: &mut Effects) {
         if !self.lacks_root() {
             return;
@@ -152,14 +152,14 @@ impl<R: Rules> HotStuff<R> {
         self.sync.is_hopeless = self.sync.incoming.is_none();
     }
 
-    /// Who may have the state of this checkpoint: the voters, and of the one that it begins with those who have signed it.
+    /// The next peer to ask for this checkpoint's state: a voter, or for the initial state also one of its signers.
     pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
         let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
         let sources = few::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
         sources.iter().copied().find(|node| *node > after).or_else(|| sources.first().copied())
     }
 
-    /// The state is here: what has been certified meanwhile is committed.
+    /// Commits the blocks that were certified while the replica waited for the state.
     pub(super) fn commit_certified(&mut self, out: &mut Effects) {
         let chain: Vec<_> = self.tree.chain(self.high.block).cloned().collect();
         let before = self.committed.view;

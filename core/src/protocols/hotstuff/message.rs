@@ -1,4 +1,4 @@
-//! What do replicas say to each other, and what do they sign?
+//! HotStuff's messages and their signatures.
 //!
 //! Chained HotStuff's generic message (§5) is split into a proposal, a vote and a certificate. Timeouts follow DiemBFT
 //! (DiemBFT v4, "Pacemaker"). Senders sign their votes, proposals and timeouts. Certificates carry their own
@@ -22,7 +22,7 @@ use crate::types::{NodeId, Term};
 pub enum Message {
     /// The leader of a view proposes a block (§5, "generic").
     Proposal(Arc<Proposal>),
-    /// To the leader of the vote's own view.
+    /// A vote, to the leader of the vote's own view.
     Vote(Vote),
     /// A quorum's votes: to the leader of the next view, and to a node that lags behind.
     Certificate(Arc<QuorumCertificate>),
@@ -40,13 +40,13 @@ pub enum Message {
     Stable(Box<StableCheckpoint>),
     /// Asks for a part of the snapshot of a checkpoint.
     FetchChunk(FetchChunk),
-    /// That part.
+    /// A part of a snapshot.
     Chunk(Chunk),
     /// Evidence that a node has lied.
     Evidence(Arc<Evidence>),
     /// A message of an epoch after the first ([`epoch`]). An instance never sees this wrapper.
     Later {
-        /// Which epoch.
+        /// The epoch.
         epoch: u64,
         /// The wrapped message.
         #[serde(deserialize_with = "flat")]
@@ -79,7 +79,7 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
 }
 
 impl Message {
-    /// Whether it is one of those that blocks are ordered with.
+    /// Whether the message takes part in ordering blocks.
     pub(super) fn is_of_views(&self) -> bool {
         match self {
             Self::Proposal(_)
@@ -100,7 +100,7 @@ impl Message {
     }
 }
 
-/// A block, proposed.
+/// A proposed block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The block.
@@ -116,16 +116,16 @@ pub struct Proposal {
 pub struct Vote {
     /// The block's view.
     pub view: Term,
-    /// Which block.
+    /// The block's hash.
     pub block: Hash256,
     /// The voter's signature over view and hash.
     pub signature: Signature,
 }
 
-/// A replica gives up a view: it does not vote in it any more.
+/// A replica times out in a view, and no longer votes in it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timeout {
-    /// Which view.
+    /// The view.
     pub view: Term,
     /// The highest certificate that its sender has.
     pub high: Arc<QuorumCertificate>,
@@ -137,10 +137,10 @@ pub struct Timeout {
     pub signature: Signature,
 }
 
-/// A quorum has given up one view (DiemBFT v4, "TC").
+/// Proof that a quorum has timed out in one view (DiemBFT v4, "TC").
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutCertificate {
-    /// Which view.
+    /// The view.
     pub view: Term,
     /// For each signature the view of its signer's highest certificate.
     pub highs: Vec<Term>,
@@ -151,7 +151,7 @@ pub struct TimeoutCertificate {
 /// Asks for blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fetch {
-    /// The first one.
+    /// The hash of the newest requested block.
     pub block: Hash256,
     /// Only blocks of views above this one.
     pub above: Term,
@@ -179,7 +179,7 @@ impl QuorumCertificate {
         Self { block, ..Self::default() }
     }
 
-    /// Whether enough voters are named. `first` is the block before all others, `distinct` the rule
+    /// Whether enough voters have signed. `first` is the genesis block, and `distinct` the rule
     /// `hotstuff.distinct-signers`.
     pub(super) fn is_well_formed(&self, first: Hash256, quorum: &Byzantine, distinct: bool) -> bool {
         let is_first = *self == Self::before(first);
@@ -194,7 +194,7 @@ impl TimeoutCertificate {
         self.highs.iter().copied().max().unwrap_or_default()
     }
 
-    /// What this signer has signed.
+    /// The view of the highest certificate that this signer reported.
     pub(super) fn high_of(&self, voter: NodeId) -> Term {
         let named = self.certificate.voters().zip(&self.highs).find(|(named, _)| *named == voter);
         named.map_or(Term::MAX, |(_, high)| *high)

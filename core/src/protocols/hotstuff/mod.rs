@@ -93,7 +93,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
     quorum: Byzantine,
-    /// The hash of the block before all others.
+    /// The hash of the genesis block.
     first: Hash256,
     /// The current view: the one after that of its highest certificate or timeout certificate.
     view: Term,
@@ -101,9 +101,9 @@ pub struct HotStuff<R: Rules = AllOn> {
     committed: Committed,
     /// The block that the tree begins after.
     root: Committed,
-    /// The highest certificate whose block is here.
+    /// The highest certificate whose block is in the tree.
     high: Arc<QuorumCertificate>,
-    /// The highest certificate of all.
+    /// The highest certificate, even if its block is missing.
     newest: Arc<QuorumCertificate>,
     entered_by: Option<Arc<TimeoutCertificate>>,
     tree: BlockTree,
@@ -111,7 +111,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
     sync: Sync,
-    /// Whether it lacks the state that the instance begins with: it executes nothing before it has one.
+    /// Whether it lacks the instance's initial state. It executes nothing until it has that.
     held: bool,
     end: Option<End>,
     snapshots: Snapshots,
@@ -121,7 +121,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     stable: Option<Arc<StableCheckpoint>>,
     /// The newest proof of a checkpoint.
     proven: Option<Arc<StableCheckpoint>>,
-    /// The views of the certificate and the timeout certificate that the last write spoke of.
+    /// The views of the certificate and the timeout certificate in the last write.
     written: (Term, Term),
     /// Own votes and timeouts that count once they are durable.
     own: VecDeque<(Ticket, Own)>,
@@ -130,7 +130,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     accuser: Accuser,
 }
 
-/// What a replica says to itself too.
+/// A message that a replica also counts itself.
 #[derive(Clone, Debug)]
 enum Own {
     Vote(Vote),
@@ -224,12 +224,12 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
-            // Snapshots are made where all replicas make them, and of the whole.
+            // All replicas snapshot at the same checkpoints, and always the whole state.
             Input::TakeSnapshot | Input::Projected { .. } => {}
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
-            // Only what clients have signed is ordered.
+            // Only signed requests are ordered.
             Input::Propose(_) => refuse_unsigned(&input, out),
             // One replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
@@ -241,7 +241,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
                     }
                 }
             }
-            // Leaders rotate, and members stay.
+            // Leaders rotate, and an instance has fixed members.
             Input::TransferLeadership { .. } | Input::Reconfigure(_) => {}
         }
         self.follow_up(now, out);
@@ -272,7 +272,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Who it is.
+    /// The replica's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.kernel.id
@@ -329,8 +329,8 @@ impl<R: Rules> HotStuff<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// What every step ends with: what is durable counts, a leader proposes, timers run while something is wanted,
-    /// and the step's write goes out. For an immediate executor more may follow from that.
+    /// Ends every step: counts own durable votes, proposes, updates the timer and issues the step's write. With an
+    /// immediate executor, it repeats while completed work allows more.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {

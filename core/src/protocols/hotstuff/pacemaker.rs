@@ -28,20 +28,20 @@ use crate::replica::Certificate;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Span, Term};
 
-/// What a replica knows of views that end.
+/// A replica's view timer and the timeouts that it has received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pacemaker {
-    /// Runs while something is wanted.
+    /// Runs while work is pending.
     pub(super) timer: Option<Timer>,
-    /// Views that were given up since the last commit.
+    /// Failed views since the last commit.
     pub(super) failures: u32,
     /// How often the replica has repeated its timeout in this view. Each repeat lengthens the timer.
     repeats: u32,
     /// The newest timeout of each voter.
     timeouts: LiteMap<NodeId, Timeout>,
-    /// When each voter was last sent a timeout for one that it repeated.
+    /// When this replica last answered each voter's repeated timeout.
     answered: LiteMap<NodeId, Mono>,
-    /// The last view that this replica has given up, and its signature for it with that highest certificate.
+    /// This replica's last timeout: its view, the view of its highest certificate, and the signature.
     signed: Option<(Term, Term, Signature)>,
     pub(super) last_vote: Option<Vote>,
     /// When something in the state machine expires, on the node's monotonic clock.
@@ -57,7 +57,7 @@ impl Pacemaker {
         self.signed.is_some_and(|(given_up, ..)| given_up == view)
     }
 
-    /// Who has given up this view.
+    /// The voters that have timed out in this view.
     fn voters(&self, view: Term) -> impl Iterator<Item = NodeId> {
         self.timeouts.iter().filter(move |(_, timeout)| timeout.view == view).map(|(voter, _)| *voter)
     }
@@ -82,7 +82,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// The timer runs while something is wanted.
+    /// Starts or stops the timer. It runs while work is pending.
     pub(super) fn tend_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
         let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
@@ -94,7 +94,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Something was committed: timers are short again.
+    /// Resets the backoff after a commit.
     pub(super) fn progress_made(&mut self) {
         if self.on(Rule::HotStuffTimerIsCapped) {
             self.pacemaker.failures = 0;
@@ -113,8 +113,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Gives the current view up, or says so again. That there will be no vote in it any more is durable before it
-    /// is said.
+    /// Broadcasts a timeout for the current view, or repeats it. The promise not to vote in the view is durable first.
     fn give_up(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
         if view >= Term::MAX {
@@ -145,7 +144,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// What this replica says about the current view, signed once for each highest certificate.
+    /// This replica's timeout for the current view. It is signed once for each highest certificate.
     fn timeout(&mut self) -> Option<Timeout> {
         let (view, high) = (self.view, Arc::clone(&self.newest));
         let signature = match self.pacemaker.signed {
@@ -172,7 +171,7 @@ impl<R: Rules> HotStuff<R> {
         }
         let again = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
         if timeout.view < self.view {
-            // One that crossed the end of its view needs no help: what ended the view is on its way.
+            // A timeout that merely crossed the end of its view needs no answer: the certificate is on its way.
             if again || timeout.view.next() < self.view {
                 self.help(from, &timeout.high, out);
             }
@@ -191,8 +190,8 @@ impl<R: Rules> HotStuff<R> {
         self.count_timeout(now, from, timeout, out);
     }
 
-    /// Whether a repeated timeout is answered: an answer is a repetition for a node that gets it, and would be answered
-    /// in turn. A liar, or a network that doubles messages, made a storm of that.
+    /// Limits the answers to repeated timeouts. The receiver takes an answer for a repetition and answers in turn, so a
+    /// liar or a duplicating network could cause a storm.
     pub(super) fn may_answer(&mut self, now: Now, voter: NodeId) -> bool {
         let pause = self.config.settings.view_timeout;
         let may = self.pacemaker.answered.get(&voter).is_none_or(|last| now.mono >= *last + pause);
@@ -214,7 +213,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Counts a verified timeout of the current view. f+1 of them make the replica join, a quorum's end the view.
+    /// Counts a verified timeout of the current view. With f+1 the replica joins them, and a quorum ends the view.
     pub(super) fn count_timeout(&mut self, now: Now, voter: NodeId, timeout: Timeout, out: &mut Effects) {
         let view = timeout.view;
         self.pacemaker.timeouts.insert(voter, timeout);
@@ -254,7 +253,7 @@ impl<R: Rules> HotStuff<R> {
         self.enter_view(now, proof.view.next(), ViewReason::TimeoutCertificate, out);
     }
 
-    /// Goes on to a later view.
+    /// Enters a later view.
     pub(super) fn enter_view(&mut self, now: Now, view: Term, reason: ViewReason, out: &mut Effects) {
         if view <= self.view {
             return;

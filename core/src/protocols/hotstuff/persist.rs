@@ -1,4 +1,4 @@
-//! What does a replica of HotStuff write besides its log? Shared with others: [`crate::replica::persist`].
+//! The hard state in a HotStuff replica's writes. [`crate::replica::persist`] has the shared part.
 
 use std::sync::Arc;
 
@@ -13,30 +13,30 @@ use crate::types::{Now, Term, Ticket};
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// Promises or certificates have changed. Returns the write that says so.
+    /// Forces a write of the promises and certificates. Returns its ticket.
     pub(super) fn changed(&mut self) -> Ticket {
         self.hard();
         self.open().ticket
     }
 
-    /// A block is here.
+    /// Writes a new block.
     pub(super) fn block(&mut self, block: &Arc<Block>) {
         self.hard().blocks.push(Arc::clone(block));
     }
 
-    /// Blocks are of no use any more.
+    /// Records that these blocks were dropped.
     pub(super) fn dropped(&mut self, blocks: Vec<Hash256>) {
         self.hard().dropped.extend(blocks);
     }
 
-    /// A checkpoint is proven.
+    /// Writes a checkpoint certificate.
     pub(super) fn stable(&mut self, proof: &Arc<StableCheckpoint>) {
         self.hard().stable = Some(Arc::clone(proof));
     }
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// What every write with a hard state says.
+    /// The fields that every write of the hard state holds.
     pub(super) fn hard_state(&self) -> HardState {
         HardState {
             promises: self.promises,
@@ -48,7 +48,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Ends the step's write, where there is one. Certificates go along where they are new.
+    /// Issues the step's write, if any. It includes a certificate only if that is new.
     pub(super) fn flush(&mut self, out: &mut Effects) -> Option<Ticket> {
         if !self.kernel.persist.is_open() {
             return None;

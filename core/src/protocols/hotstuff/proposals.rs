@@ -1,4 +1,4 @@
-//! What does a leader propose, and what does a replica do with it?
+//! Making proposals and handling them.
 //!
 //! A leader proposes once it can prove its view, and extends its highest certificate (§5, "createLeaf"). It proposes
 //! only while requests are pending, or while a block with requests is not known to all replicas as committed. An idle
@@ -14,7 +14,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Term, Wall};
 
 impl<R: Rules> HotStuff<R> {
-    /// Whether views have to go on.
+    /// Whether work is pending, so that views must advance.
     pub(super) fn wants_progress(&self, now: Now) -> bool {
         !self.is_over() && self.wants_more(now)
     }
@@ -23,20 +23,20 @@ impl<R: Rules> HotStuff<R> {
         !self.kernel.pool.is_empty() || self.tree.has_untold() || self.tick_is_due(now)
     }
 
-    /// Whether something has expired by this replica's clock and no entry says so yet: log time has to pass.
+    /// Whether something has expired by this replica's clock but not in log time, so that a tick is needed.
     fn tick_is_due(&self, now: Now) -> bool {
         let previous = self.committed.log_time.unwrap_or_default();
         self.kernel.expiry.is_some_and(|at| previous < at && at <= now.wall)
     }
 
-    /// When that will be, where it is not yet.
+    /// The time of the next expiry, if it is in the future.
     pub(super) fn next_expiry(&self, now: Now) -> Option<Mono> {
         let at = self.kernel.expiry.filter(|at| *at > now.wall)?;
         Some(now.mono + (at - now.wall))
     }
 
-    /// Proposes where it is this replica's turn. That it has proposed in this view is durable before the proposal
-    /// leaves: after a restart it must not propose another block.
+    /// Proposes a block if this replica leads the view. The promise is durable before the proposal is sent: after a
+    /// restart the replica must not propose another block.
     pub(super) fn propose_if_due(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
         let may = self.leads(view) && self.promises.proposed < view && self.promises.voted < view;
@@ -67,7 +67,7 @@ impl<R: Rules> HotStuff<R> {
         self.vote(&block, out);
     }
 
-    /// What waits and is not in a block that the next one follows.
+    /// The batch of pending requests that are in no ancestor of the next block.
     fn next_batch(&mut self, now: Now) -> Batch {
         self.kernel.pool.undo_all();
         let (mut previous, mut length, mut ends) = (None, 0, false);
@@ -80,13 +80,13 @@ impl<R: Rules> HotStuff<R> {
             }
         }
         let settings = &self.config.settings;
-        // Blocks pile up that cannot be committed: requests wait until they are. Or the instance ends: what comes after
-        // it only empties the pipe.
+        // Requests wait while uncommitted blocks pile up. After a block that ends the instance, blocks only drain the
+        // pipeline.
         if length > settings.max_blocks / 2 || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
         let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
-        // Empty blocks that are not committed yet are always there; a time among them is the tick, or will do as well.
+        // Some uncommitted block always exists. If one has a log time, it serves as the tick.
         let passes = previous.is_some();
         let previous = previous.or(self.committed.log_time);
         if bundles.is_empty() && (passes || !self.tick_is_due(now)) {
@@ -96,7 +96,7 @@ impl<R: Rules> HotStuff<R> {
         Batch::new(Some(stamp), bundles)
     }
 
-    /// Keeps a block whose parent is here.
+    /// Stores a block whose parent is in the tree.
     pub(super) fn keep(&mut self, block: &Arc<Block>) {
         if self.is_full() {
             return;
@@ -110,7 +110,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether no block is taken in any more: nothing can be committed, and so nothing goes, before the state is here.
+    /// Whether the tree accepts no more blocks. Until the initial state arrives, nothing commits and nothing is pruned.
     pub(super) fn is_full(&self) -> bool {
         self.held && self.tree.len() > self.config.settings.max_blocks as usize
     }
@@ -123,7 +123,7 @@ impl<R: Rules> HotStuff<R> {
             self.learn_timeout_certificate(now, proof, out);
         }
         if block.view() < self.view && self.sync.misses(block) {
-            // The proposal that follows it was faster.
+            // The next proposal overtook this one.
             return self.on_blocks(now, from, core::slice::from_ref(block), out);
         }
         if block.view() < self.view {
@@ -140,7 +140,7 @@ impl<R: Rules> HotStuff<R> {
         self.consider(now, block, out);
     }
 
-    /// Votes for a block of the current view whose parent is here, or says why not.
+    /// Votes for a block of the current view whose parent is in the tree, or notes the reason to refuse.
     fn consider(&mut self, now: Now, block: &Arc<Block>, out: &mut Effects) {
         let is_other = |known: &Arc<Block>| known.view() == block.view() && known.hash() != block.hash();
         let refusal = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
@@ -161,7 +161,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether a block with requests follows more blocks that are not committed than an honest leader lets pile up.
+    /// Refuses a block with requests that has more uncommitted ancestors than an honest leader allows.
     fn piles_up(&self, block: &Block) -> Option<VoteRefusal> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
@@ -169,7 +169,7 @@ impl<R: Rules> HotStuff<R> {
         too_long.then_some(VoteRefusal::TooLong)
     }
 
-    /// Whether the leader's stamp is not believed. The first one of all has nothing before it.
+    /// Refuses a timestamp outside the tolerance. The very first is checked against the clock alone.
     fn disbelieves(&self, clock: Wall, block: &Block) -> Option<VoteRefusal> {
         let stamp = block.batch().log_time()?;
         let stamped = |block: &Arc<Block>| block.batch().log_time().filter(|_| block.view() > self.committed.view);

@@ -1,4 +1,4 @@
-//! Which guards of HotStuff can the laboratory switch off?
+//! The rules of HotStuff that the laboratory can switch off.
 
 crate::rules::rules! {
     /// A certificate needs ⌊(n+f)/2⌋ + 1 votes, so that two of them share an honest voter (HotStuff §4).

@@ -1,4 +1,4 @@
-//! May this replica vote?
+//! The voting rules.
 //!
 //! HotStuff's safety rules (§4, Algorithm 1 "safeNode"; §5, Algorithm 3) are pure functions. They take the replica's
 //! promises, a block and the tree, and may return a refusal. A replica votes once per view, in rising views. The block
@@ -17,12 +17,12 @@ use super::event::VoteRefusal;
 use super::message::QuorumCertificate;
 use crate::types::Term;
 
-/// What a replica has promised with its votes, proposals and timeouts. Durable before any of them leaves.
+/// The promises of a replica's votes, proposals and timeouts. They are durable before those messages are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Promises {
-    /// No vote in this view or an earlier one any more.
+    /// The replica no longer votes in views up to this one.
     pub voted: Term,
-    /// No proposal in this view or an earlier one any more.
+    /// The replica no longer proposes in views up to this one.
     pub proposed: Term,
     /// The last vote.
     pub vote: Option<BlockId>,
@@ -30,7 +30,7 @@ pub struct Promises {
     pub lock: BlockId,
 }
 
-/// Which of the rules that can be switched off hold.
+/// The voting rules that are on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guards {
     /// `hotstuff.vote-once-per-view`.
@@ -40,7 +40,7 @@ pub(super) struct Guards {
 }
 
 impl Promises {
-    /// Why no vote may be given to this block; `None` where it may.
+    /// The reason not to vote for this block, if any.
     pub(super) fn refuses(&self, block: &Block, tree: &BlockTree, guards: Guards) -> Option<VoteRefusal> {
         if guards.once && block.view() <= self.voted {
             return Some(VoteRefusal::Voted { voted: self.voted });
@@ -51,8 +51,8 @@ impl Promises {
         (guards.safe_node && !is_safe).then_some(VoteRefusal::Unsafe { justify, lock: self.lock.view })
     }
 
-    /// `certified` has a certificate, and so has its parent: the parent is what is locked from here on (§5, "commit
-    /// phase on b*'s grandparent"). Returns whether that is new.
+    /// Locks the parent of `certified`, because both have certificates (§5, "commit phase on b*'s grandparent").
+    /// Returns whether the lock moved.
     pub(super) fn lock_parent_of(&mut self, certified: &Block) -> bool {
         let QuorumCertificate { view, block, .. } = **certified.justify();
         let is_later = view > self.lock.view;

@@ -10,7 +10,7 @@ use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::Term;
 
-/// A status names the blocks of so many views.
+/// A status lists the blocks of this many recent views.
 const RECENT: u64 = 16;
 
 /// The HotStuff-specific part of a replica's status.
@@ -18,13 +18,13 @@ const RECENT: u64 = 16;
 pub struct Replica {
     /// Its view.
     pub view: Term,
-    /// What it is locked on.
+    /// Its locked block.
     pub lock: BlockId,
     /// The block of its highest certificate.
     pub high: BlockId,
     /// It votes in no view up to this one any more.
     pub voted: Term,
-    /// The blocks of its tree of the last views, by view.
+    /// The blocks of the recent views, by view.
     pub blocks: Vec<BlockStatus>,
     /// The convictions that the replica has applied.
     #[serde(default)]
@@ -36,7 +36,7 @@ pub struct Replica {
 pub struct BlockStatus {
     /// Its hash.
     pub hash: Hash256,
-    /// The block that it follows.
+    /// Its parent.
     pub parent: Hash256,
     /// Its view.
     pub view: Term,

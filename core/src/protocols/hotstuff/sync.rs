@@ -1,4 +1,4 @@
-//! How does a replica get blocks that it missed?
+//! Fetching missing blocks.
 //!
 //! A replica requests a missing certified block by hash, with its ancestors down to the last commit. The hashes
 //! authenticate the answer, so it needs no signature. After a timeout the replica asks the next peer. If no peer has
@@ -17,7 +17,7 @@ use crate::crypto::Hash256;
 use crate::rules::Rules;
 use crate::types::{LogIndex, Mono, NodeId, Now, Ticket};
 
-/// What is missing.
+/// The state of fetches in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sync {
     fetching: Option<Fetching>,
@@ -25,24 +25,24 @@ pub(super) struct Sync {
     next: Option<(Arc<QuorumCertificate>, NodeId)>,
     /// A proposal whose parent is missing.
     waiting: Option<(NodeId, Arc<Proposal>)>,
-    /// A snapshot on its way.
+    /// An incoming snapshot.
     pub(super) incoming: Option<Incoming>,
-    /// A snapshot that was taken in and is not durable yet: its write, and its index.
+    /// The write and the index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(Ticket, LogIndex)>,
-    /// The state that the instance begins with is longer than any that is taken in.
+    /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
     pub(super) is_hopeless: bool,
 }
 
-/// Blocks on their way.
+/// A chain of blocks that is being fetched.
 #[derive(Clone, Debug)]
 struct Fetching {
     /// Certifies the first of them.
     target: Arc<QuorumCertificate>,
     /// The newest first; each one is the parent of the one before it.
     chain: Vec<Arc<Block>>,
-    /// What is missing next.
+    /// The next missing block.
     missing: Hash256,
-    /// Who was asked.
+    /// The peer that was asked.
     asked: NodeId,
     deadline: Mono,
 }
@@ -54,17 +54,17 @@ impl Sync {
         [blocks, state].into_iter().flatten().min()
     }
 
-    /// Whether this one is asked for something now.
+    /// Whether a snapshot is being fetched, or `node` has been asked for blocks.
     pub(super) fn has_asked(&self, node: NodeId) -> bool {
         self.incoming.is_some() || self.fetching.as_ref().is_some_and(|fetching| fetching.asked == node)
     }
 
-    /// Whether this block is what is asked for now.
+    /// Whether this is the next missing block.
     pub(super) fn misses(&self, block: &Block) -> bool {
         self.fetching.as_ref().is_some_and(|fetching| fetching.missing == block.hash())
     }
 
-    /// A proposal waits for its parent; that of the latest view stays.
+    /// Buffers a proposal until its parent arrives. Only that of the latest view is kept.
     pub(super) fn wait_with(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
         let later = |(_, known): &(NodeId, Arc<Proposal>)| known.block.view() < proposal.block.view();
         if self.waiting.as_ref().is_none_or(later) {
@@ -72,7 +72,7 @@ impl Sync {
         }
     }
 
-    /// Nothing is missing any more.
+    /// Cancels all fetches of blocks.
     pub(super) fn end(&mut self) {
         (self.fetching, self.next, self.waiting) = (None, None, None);
     }
@@ -85,7 +85,7 @@ impl Sync {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// The block of this certificate is not here: it is asked for.
+    /// Requests the missing block of this certificate.
     pub(super) fn want(
         &mut self,
         now: Now,
@@ -145,7 +145,7 @@ impl<R: Rules> HotStuff<R> {
         self.peers().find(|peer| *peer > node).or_else(|| self.peers().next())
     }
 
-    /// Answers with the block and its ancestors, as far as they are here and fit.
+    /// Answers with the block and its ancestors in the tree, up to the size limit.
     pub(super) fn on_fetch(&mut self, from: NodeId, fetch: &Fetch, out: &mut Effects) {
         let settings = &self.config.settings;
         let mut bytes = 0;
@@ -165,7 +165,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Takes blocks that were asked for, as far as their hashes are those that are missing.
+    /// Accepts fetched blocks while their hashes continue the missing chain.
     pub(super) fn on_blocks(&mut self, now: Now, from: NodeId, blocks: &[Arc<Block>], out: &mut Effects) {
         let Some(fetching) = &mut self.sync.fetching else { return Self::ignore(from, IgnoreReason::NotAsked, out) };
         let before = fetching.chain.len();
@@ -184,7 +184,7 @@ impl<R: Rules> HotStuff<R> {
             return self.connect(now, out);
         }
         if lost || fetching.chain.len() > self.config.settings.max_blocks as usize {
-            // Nothing here follows what is committed; another certificate will come.
+            // The chain is too long, or does not extend the last commit. Another certificate will come.
             self.sync.fetching = None;
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
@@ -214,14 +214,14 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Goes on with the later certificate that waits, where it is still news.
+    /// Starts to fetch for the queued certificate, if it is still above the highest.
     fn fetch_next(&mut self, now: Now, asked: Option<NodeId>, out: &mut Effects) {
         if let Some((next, from)) = self.sync.next.take().filter(|(next, _)| next.view > self.high.view) {
             self.want(now, &next, asked.or(Some(from)), out);
         }
     }
 
-    /// All that was missing is here: it is taken in order, as if it had come so, and then what waited for it.
+    /// Processes the complete fetched chain, oldest first, then the queued certificate and proposal.
     fn connect(&mut self, now: Now, out: &mut Effects) {
         let Some(Fetching { target, chain, asked, .. }) = self.sync.fetching.take() else { return };
         let (blocks, view) = (chain.len() as u64, target.view);

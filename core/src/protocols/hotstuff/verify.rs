@@ -30,7 +30,7 @@ impl<R: Rules> HotStuff<R> {
                 block.batch().claims(self.config.cluster, claims);
             }
             Message::Vote(vote) => self.claim_vote(&domain, from, vote, claims),
-            // What is known already changes nothing, now or later.
+            // A known certificate changes nothing, now or later.
             Message::Certificate(certificate) if self.is_settled(certificate) => {}
             Message::TimeoutCertificate(proof) if proof.view < self.view => {}
             Message::Certificate(certificate) => self.claim_certificate(&domain, certificate, claims),
@@ -46,12 +46,12 @@ impl<R: Rules> HotStuff<R> {
             }
             Message::TimeoutCertificate(proof) => self.claim_timeout_certificate(&domain, Some(proof), claims),
             Message::Checkpoint(signed) => claims.push(signed.checkpoint.claim(&domain, from, signed.signature)),
-            // What it begins with is proven.
+            // The initial state is already proven.
             Message::Stable(proof) if self.config.is_root(proof) => {}
             Message::Stable(proof) => proof.claims(&domain, claims),
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
-            // Known by their hashes, or nothing that has to be believed.
+            // Hashes authenticate these, or they assert nothing.
             Message::Fetch(_) | Message::Blocks(_) | Message::FetchChunk(_) | Message::Chunk(_) => {}
             Message::Later { .. } | Message::Epoch(_) => {}
         }
@@ -95,7 +95,7 @@ impl<R: Rules> HotStuff<R> {
         vote.view > self.high.view
     }
 
-    /// Takes a peer's verified message: what does not fit is ignored, then its handler runs.
+    /// Handles a peer's verified message, unless `refuses` rejects it.
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         if let Some(reason) = self.refuses(from, &message) {
             return Self::ignore(from, reason, out);
@@ -119,7 +119,7 @@ impl<R: Rules> HotStuff<R> {
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.take(from, evidence, out)),
-            // These do not fit.
+            // `fits` has rejected these.
             Message::Later { .. } | Message::Epoch(_) => {}
         }
     }
@@ -187,7 +187,7 @@ impl<R: Rules> HotStuff<R> {
         message::is_possible(block.view()) && justify.view < block.view() && self.is_certificate(justify)
     }
 
-    /// Whether an honest leader may propose so much.
+    /// Whether the batch is well formed and within the size limits.
     fn is_batch(&self, block: &Block) -> bool {
         let (batch, settings) = (block.batch(), &self.config.settings);
         let alone = batch.bundles().len() <= 1;

@@ -14,8 +14,8 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// Votes for a block of the current view, which is in the tree (§5, Algorithm 3). What the vote promises goes out
-    /// with this step's write, and the vote waits for it: a replica that forgot its vote could give another one.
+    /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote waits for the write that
+    /// stores its promise: a replica that forgot its vote could vote again.
     pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
         let (view, hash) = (block.view(), block.hash());
         self.promises.voted = self.promises.voted.max(view);
@@ -27,7 +27,7 @@ impl<R: Rules> HotStuff<R> {
         });
         let Some(vote) = self.signed_vote() else { return };
         let Some(leader) = self.leader(view) else { return };
-        // It counts here too: timeouts may bring the others.
+        // Count the vote here too, because timeouts may bring the other votes.
         self.own.push_back((ticket, Own::Vote(vote)));
         if leader != self.kernel.id {
             let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(ticket);
@@ -86,7 +86,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whose vote in this view is here.
+    /// The voters whose votes in this view have arrived.
     pub(super) fn voters_in(&self, view: Term) -> impl Iterator<Item = NodeId> {
         self.votes.iter().filter(move |(_, vote)| vote.view == view).map(|(voter, _)| *voter)
     }
@@ -96,8 +96,8 @@ impl<R: Rules> HotStuff<R> {
         self.votes.iter().filter(move |(_, vote)| same(vote)).map(|(voter, _)| *voter)
     }
 
-    /// Takes a verified certificate (§5, Algorithm 3): it may be the highest, lock the parent of its block, commit
-    /// the grandparent, and end its view. Returns whether its block is here; where it is not, it is asked for.
+    /// Handles a verified certificate (§5, Algorithm 3). It may become the highest, lock its block's parent, commit the
+    /// grandparent, and end its view. Returns whether its block is in the tree, and otherwise requests the block.
     pub(super) fn learn_certificate(
         &mut self,
         now: Now,
@@ -148,7 +148,7 @@ impl<R: Rules> HotStuff<R> {
         out: &mut Effects,
     ) {
         let QuorumCertificate { view, block: hash, .. } = **certificate;
-        // Where certificates name no view it cannot be told which one is lower.
+        // If certificates name no view, the replica cannot tell which is lower.
         if view > self.high.view || !self.on(Rule::HotStuffCertificateNamesView) {
             self.learn_certificate(now, certificate, Some(from), out);
         } else if let Some(block) = self.tree.get(&hash).cloned() {
@@ -160,7 +160,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// A certificate of the block that the tree begins after, whose hash a snapshot does not tell.
+    /// Handles a certificate of the tree's root, whose hash a snapshot does not include.
     fn learn_root(&mut self, now: Now, certificate: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
         let QuorumCertificate { view, block, .. } = **certificate;
         if view < self.root.view || !self.tree.name_root(block) {

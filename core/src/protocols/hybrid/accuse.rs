@@ -42,12 +42,12 @@ fn domains<R: Rules>(config: &Config<R>, era: u64) -> [Domain; 3] {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Where the attestations of this era are said.
+    /// The signature domains of this era.
     pub(super) fn domains(&self) -> [Domain; 3] {
         domains(&self.config, self.era)
     }
 
-    /// Hears the attestations of a message of this era: all of its signatures are verified.
+    /// Checks the attestations in a verified message of this era.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let (accuser, quorum) = (&mut self.accuser, &self.quorum);
         match message {
@@ -98,7 +98,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether it holds evidence of a lie in this era that is not decided.
+    /// Whether the replica holds undecided evidence from this era.
     pub(super) fn has_cause(&self) -> bool {
         self.accuser.open().any(|conviction| conviction.instance >= config::instance(self.era, 0))
     }
@@ -108,7 +108,7 @@ impl<R: Rules> Hybrid<R> {
         self.accuser.open().next().is_some()
     }
 
-    /// The state machine says who is convicted. What was said in an older era is no new threat.
+    /// Handles the state machine's list of convictions. An offence in an older era is no new threat.
     pub(super) fn on_convicted(&mut self, now: Now, convictions: &[Conviction], out: &mut Effects) {
         for Conviction { culprit, instance, .. } in self.accuser.decided(convictions, out) {
             let era = config::era_of(instance);
@@ -162,7 +162,7 @@ pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, ta
     }
 }
 
-/// The same for a stop statement.
+/// Like `attestations_in_rounds`, for a stop statement.
 pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Signed)) {
     let stable = stop.stable_mark();
     let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);

@@ -1,4 +1,4 @@
-//! Which settings does the hybrid take?
+//! The hybrid's settings.
 //!
 //! PBFT's settings apply to both protocols: batches, windows, times and limits mean the same. Each phase signs in its
 //! own domain. Three consecutive instances form an *era*: the two rounds, the opening and PBFT. Instance numbers
@@ -18,13 +18,13 @@ use crate::replica::Signers;
 use crate::replica::pool::Limits;
 use crate::rules::{AllOn, Rules};
 
-/// The longest opening: a quorum of stop statements with their certificates, also in a cluster of a hundred.
+/// The size limit of an opening. It fits a quorum of stop statements with their certificates, even with 100 voters.
 const MAX_OPENING_BYTES: u32 = 1 << 26;
 
 /// Two rounds, opening, PBFT.
 const INSTANCES_PER_ERA: u64 = 3;
 
-/// No cluster gets this far: what claims to be of a later era is not believed. Terms of its entries still fit.
+/// An upper bound that no cluster reaches. Replicas reject later eras, and the terms of this one still fit.
 pub(super) const MAX_ERA: u64 = 1 << 19;
 
 /// Settings of a cluster, the same at all its replicas.
@@ -41,16 +41,16 @@ pub struct Settings {
 pub struct Config<R = AllOn> {
     /// Plain data.
     pub settings: Settings,
-    /// Which guards hold.
+    /// The rules that are on.
     pub rules: R,
-    /// The replicas' keys, as far as they are here.
+    /// The signing keys that this process has.
     pub signers: Arc<dyn Signers>,
-    /// Where it is one epoch of a cluster whose voters change.
+    /// Set if the instance is one epoch of a cluster whose voters change.
     pub epoch: Option<pbft::Epoch>,
 }
 
 impl<R: Rules> Config<R> {
-    /// All of it.
+    /// Validates the settings and builds the configuration.
     ///
     /// # Errors
     /// Settings that cannot work.
@@ -59,13 +59,13 @@ impl<R: Rules> Config<R> {
         Ok(Self { settings, rules, signers, epoch: None })
     }
 
-    /// What runs inside leaves evidence to the hybrid.
+    /// The configuration of an inner protocol, which leaves evidence to the hybrid.
     fn with(&self, settings: pbft::Settings) -> pbft::Config<R> {
         let settings = pbft::Settings { evidence: false, ..settings };
         pbft::Config { settings, rules: self.rules.clone(), signers: Arc::clone(&self.signers), epoch: None }
     }
 
-    /// Those of an era's two rounds.
+    /// The configuration of an era's two rounds.
     #[must_use]
     pub fn rounds(&self, era: u64) -> pbft::Config<R> {
         let config = self.with(pbft::Settings { instance: instance(era, 0), ..self.settings.bft.clone() });
@@ -73,14 +73,14 @@ impl<R: Rules> Config<R> {
         pbft::Config { epoch: self.epoch.as_ref().map(of_era), ..config }
     }
 
-    /// The era that its epoch begins with: the one after that in which the epoch before has ended.
+    /// The epoch's first era: the one after the era in which the previous epoch ended.
     #[must_use]
     pub fn first_era(&self) -> u64 {
         let root = self.epoch.as_ref().and_then(|epoch| epoch.root.as_ref());
         root.map_or(0, |root| era_of(root.stable.checkpoint.term.instance()) + 1)
     }
 
-    /// Those of the instance whose one decision is what PBFT begins with.
+    /// The configuration of the opening, the instance that decides PBFT's start history.
     #[must_use]
     pub fn opening(&self, era: u64) -> pbft::Config<R> {
         let limits = Limits { request_bytes: MAX_OPENING_BYTES, bytes: u32::MAX, ..self.settings.bft.limits };
@@ -95,20 +95,20 @@ impl<R: Rules> Config<R> {
         })
     }
 
-    /// Those of PBFT after it.
+    /// The configuration of an era's PBFT.
     #[must_use]
     pub fn bft(&self, era: u64) -> pbft::Config<R> {
         self.with(pbft::Settings { instance: instance(era, 2), ..self.settings.bft.clone() })
     }
 
-    /// Where the statements of one of an era's instances mean something.
+    /// The signature domain of one of an era's instances.
     #[must_use]
     pub fn domain(&self, era: u64, phase: u64, family: Family) -> Domain {
         Domain { instance: instance(era, phase), family, ..self.settings.bft.domain() }
     }
 }
 
-/// The era that an instance is of.
+/// The era of an instance.
 pub(super) fn era_of(instance: u64) -> u64 {
     instance / INSTANCES_PER_ERA
 }

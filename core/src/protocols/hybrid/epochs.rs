@@ -24,7 +24,7 @@ use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Sequence, Ticket};
 
-/// Most changes that are kept aside: of those that wait one will happen, and the others were meant for its epoch too.
+/// The most membership changes that are held back. One takes effect, and the others name the epoch that it ends.
 const KEPT: usize = 8;
 
 impl<R: Rules> Instance for Hybrid<R> {
@@ -134,12 +134,12 @@ impl<R: Rules> Instance for Hybrid<R> {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// The newest state that is in its store, or on its way there.
+    /// The newest snapshot, durable or being written.
     fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.bft.as_ref().and_then(|bft| bft.snapshot()).or_else(|| self.rounds.newest_snapshot())
     }
 
-    /// Whether a message is a part of the state that this epoch begins with, from one that may have it without a vote.
+    /// Whether a message is a chunk from a signer of the epoch's initial state, who may no longer vote.
     pub(super) fn is_part_of_root(&self, from: NodeId, message: &Message) -> bool {
         let message = if let Message::Later { message, .. } = message { message } else { message };
         matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
@@ -161,7 +161,7 @@ impl<R: Rules> Hybrid<R> {
         others
     }
 
-    /// One without a vote says nothing; it may get one later, so it notices what is done.
+    /// The step of a non-voter. It sends nothing, but tracks completed work, because it may become a voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(ticket) => drop(self.tickets.complete(ticket)),

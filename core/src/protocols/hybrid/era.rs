@@ -31,7 +31,7 @@ use crate::types::{LogIndex, NodeId, Now, Sequence, Span};
 #[derive(Clone, Debug)]
 pub(super) struct Ahead {
     pub(super) era: u64,
-    /// Who may have the state.
+    /// A peer that may have the state.
     pub(super) from: NodeId,
     pub(super) stable: Arc<Stable>,
 }
@@ -43,7 +43,7 @@ impl Ahead {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// A message of an era that has not begun here.
+    /// Handles a message of an era that this replica has not reached.
     pub(super) fn on_later(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
         match message {
             // Only an epoch's first era starts from a state that its voters have not signed, and no era precedes it.
@@ -75,7 +75,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Takes note of a proof. A node that is about to get there by itself gets a little time for it.
+    /// Records the proof of a later era. The replica waits briefly, in case it reaches that era by itself.
     pub(super) fn look_ahead(&mut self, now: Now, ahead: Ahead) {
         if self.next.as_ref().is_none_or(|known| known.rank() < ahead.rank()) {
             self.ask_at = self.ask_at.min(now.mono + self.config.settings.bft.retransmit);
@@ -83,7 +83,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// An era has begun, and this replica does not get its state by itself.
+    /// Enters a proven era whose state this replica has not reached by itself.
     pub(super) fn go_ahead(&mut self, now: Now, out: &mut Effects) {
         let Some(Ahead { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
         self.enter(now, era, Some(&stable), None, out);
@@ -91,8 +91,8 @@ impl<R: Rules> Hybrid<R> {
         self.step_rounds(now, Input::Receive { from, message }, out);
     }
 
-    /// Begins an era behind this checkpoint of its rounds: with the state, or without. Without a checkpoint it takes no
-    /// part in the rounds.
+    /// Starts an era after this checkpoint of its rounds, with or without the state. Without a checkpoint the replica
+    /// takes no part in the rounds.
     pub(super) fn enter(
         &mut self,
         now: Now,
@@ -146,7 +146,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Forgets all of the era before.
+    /// Discards the state of the previous era.
     fn start_over(&mut self, now: Now) {
         let voters = self.quorum.voters().len();
         self.rounds_domain = self.config.domain(self.era, 0, Family::Hybrid);
@@ -161,8 +161,8 @@ impl<R: Rules> Hybrid<R> {
         self.accuser.listen_in(&self.domains());
     }
 
-    /// One write ends the era before: the checkpoint, and the state in the place of the log, which ended at `end`. That
-    /// is not behind the state, but where the laboratory has switched off that what is ordered after the end is void.
+    /// Ends the previous era with one write: the checkpoint, and the snapshot that replaces the log. The log's `end` is
+    /// after the snapshot only if the laboratory has switched off the rule that voids batches after the end.
     fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
         let ticket = self.issue(out);
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
@@ -172,12 +172,12 @@ impl<R: Rules> Hybrid<R> {
         out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
     }
 
-    /// Who never leads: who was convicted before this era began, so that turns stay what they are within it.
+    /// The nodes that never lead: those convicted before this era, so that the order of leaders is fixed within it.
     pub(super) fn excluded(&self) -> Vec<NodeId> {
         self.convicted.iter().filter(|(era, _)| *era < self.era).map(|(_, node)| *node).collect()
     }
 
-    /// Shows one that is in an older era that this one has begun.
+    /// Sends the proof of this era to a peer in an older one.
     pub(super) fn show_era(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         let pause = Span(self.config.settings.bft.retransmit.0 / 2);
         let (place, voters) = (self.place_of(to), self.quorum.voters().len());
@@ -194,7 +194,7 @@ impl<R: Rules> Hybrid<R> {
     }
 }
 
-/// What clients ask for: what replicas have asked for is of the instance in which they did.
+/// Keeps only the requests of clients. A replica's requests belong to the instance in which it made them.
 pub(super) fn of_clients(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
     waiting.into_iter().filter(|bundle| !leave::is_of_a_node(bundle)).collect()
 }

@@ -1,4 +1,4 @@
-//! What happened at a replica of the hybrid, and why?
+//! The events of a hybrid replica.
 //!
 //! These events describe phase changes. The protocol of each phase reports its own events. After each step the replica
 //! compares its state with the last report. No decision depends on events.
@@ -22,83 +22,82 @@ pub enum Event {
         from: Level,
         /// The level now.
         to: Level,
-        /// On whose channel the most signs came, where it is one peer's doing.
+        /// The peer whose signs account for the level, if one does.
         worst: Option<NodeId>,
     },
     /// It raised an alarm.
     Alarmed {
-        /// How many have said so, itself included.
+        /// The alarms so far, including its own.
         count: u32,
         /// How many end the two rounds.
         needed: u32,
     },
     /// Another replica raised an alarm.
     AlarmHeard {
-        /// Which.
+        /// The sender.
         from: NodeId,
-        /// How many have said so.
+        /// The alarms so far.
         count: u32,
         /// How many end the two rounds.
         needed: u32,
     },
     /// It has permanently stopped acknowledging in this instance of the two rounds.
     Stopped {
-        /// Why.
+        /// The reason.
         reason: StopReason,
     },
-    /// A replica's stop statement is here.
+    /// A stop statement arrived.
     StopHeard {
-        /// Whose.
+        /// Its signer.
         from: NodeId,
         /// The highest certificate that it shows.
         shows: Option<(Term, Sequence)>,
-        /// How many statements are here.
+        /// The statements so far.
         count: u32,
-        /// How many decide what PBFT begins with.
+        /// How many decide PBFT's start history.
         needed: u32,
     },
-    /// It is decided what PBFT begins with.
+    /// The opening has decided PBFT's start history.
     Opened {
-        /// Whose stop statements count.
+        /// The signers of the stop statements that count.
         by: Vec<NodeId>,
-        /// The highest certificate among them, where the history ends that goes on; `None` where there is none.
+        /// The highest certificate among them, if any. The start history ends there.
         goes_on: Option<(Term, Sequence)>,
     },
     /// PBFT has begun.
     Switched {
-        /// Behind this index.
+        /// It starts after this index.
         last: LogIndex,
-        /// Whether a part of what it begins with is gone everywhere, so that it waits for a later state.
+        /// Whether part of the start history is pruned everywhere, so that the replica waits for a later state.
         held: bool,
     },
-    /// PBFT has ended, and two rounds go on from its state.
+    /// PBFT has ended, and the two rounds continue from its state.
     Returned {
         /// How often the cluster has returned.
         era: u64,
-        /// Behind this index, as far as it knows.
+        /// The replica's last log index at the return.
         last: LogIndex,
     },
-    /// A change of voters that it has been asked for waits.
+    /// A requested membership change is held back.
     ChangeWaits {
-        /// What for.
+        /// The condition that it waits for.
         until: Until,
     },
     /// The change waits no longer: the two rounds may order it.
     ChangeFree,
-    /// The history that goes on after the two rounds has a change of voters in it: the epoch ends there, and PBFT does
-    /// not begin.
+    /// The start history holds a membership change. The epoch ends there, and PBFT does not start.
     EndedByConclusion {
-        /// The place of the change.
+        /// The sequence number of the change.
         sequence: Sequence,
     },
 }
 
-/// What a change of voters waits for.
+/// The condition that a membership change waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Until {
     /// The change waits until the leader's threat level is below *medium*, or the leader changes.
     Calm,
-    /// PBFT orders requests: until the two rounds are back.
+    /// The change waits until PBFT ends and the two rounds resume.
     Rounds,
 }
 
@@ -107,19 +106,19 @@ pub enum Until {
 pub enum StopReason {
     /// f+1 replicas raised an alarm, so at least one honest replica did.
     Alarms(Vec<NodeId>),
-    /// f+1 have stopped, one of them honest.
+    /// f+1 replicas have stopped, so at least one honest replica has.
     OthersStopped(Vec<NodeId>),
-    /// It is decided already what comes next.
+    /// The opening has already decided.
     Decided,
 }
 
-/// What was told last.
+/// The state at the last report.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastReport {
     era: u64,
     phase: Phase,
     pub(super) level: Level,
-    /// Signs by peer, for people: nothing is decided by them here.
+    /// Signs by peer, for display only.
     pub(super) signs: Vec<(NodeId, u64)>,
     alarms: Vec<NodeId>,
     stops: Vec<NodeId>,
@@ -128,7 +127,7 @@ pub(super) struct LastReport {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Tells nothing of what was before: for one that starts.
+    /// Takes the current state as already reported. A replica calls this when it starts.
     pub(super) fn note_from_here(&mut self) {
         let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.heard_stops());
         let has_ended = self.rounds.ended().is_some();
@@ -141,12 +140,12 @@ impl<R: Rules> Hybrid<R> {
         said.filter(|(_, said)| said.is_some()).map(|(voter, _)| *voter).collect()
     }
 
-    /// Whose stop statements are here.
+    /// The replicas whose stop statements have arrived.
     pub(super) fn heard_stops(&self) -> Vec<NodeId> {
         self.stops.iter().flatten().map(|stop| stop.replica).collect()
     }
 
-    /// Tells what has changed since the last step.
+    /// Reports the changes since the last step.
     pub(super) fn note_changes(&mut self, now: Now, out: &mut Effects) {
         self.note_threat(now, out);
         if self.era > self.told.era {
@@ -190,13 +189,13 @@ impl<R: Rules> Hybrid<R> {
         self.note_change(phase, out);
     }
 
-    /// Tells what becomes of a change of voters.
+    /// Reports the status of a membership change.
     fn note_change(&mut self, phase: Phase, out: &mut Effects) {
         let waits = match phase {
             Phase::Rounds if self.rounds.keeps_change() => Some(Until::Calm),
             Phase::Bft if !self.changes.is_empty() => Some(Until::Rounds),
             Phase::Rounds | Phase::Bft => None,
-            // What waits goes along, or is in the history that goes on.
+            // A waiting change carries over, or is in the start history.
             Phase::Stopped | Phase::Opened => self.told.waits,
         };
         if waits != self.told.waits {

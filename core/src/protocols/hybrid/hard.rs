@@ -32,7 +32,7 @@ pub struct HardState {
     pub bft: Option<Box<pbft::HardState>>,
     /// The sequence number at which PBFT ended. The write that executes it also stores this.
     pub ended: Option<Sequence>,
-    /// Who was convicted, and in which era.
+    /// Each convicted node with its era.
     pub convicted: Vec<(u64, NodeId)>,
     /// The current epoch. All other fields belong to it, except the era number, which continues across epochs.
     pub epoch: epoch::HardState,

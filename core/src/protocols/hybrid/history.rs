@@ -24,7 +24,7 @@ use crate::types::{NodeId, Sequence};
 pub struct Stop {
     /// The signer.
     pub replica: NodeId,
-    /// Its stable checkpoint; `None` where it has none of this instance.
+    /// Its stable checkpoint, if it has one in this instance.
     pub stable: Option<Arc<Stable>>,
     /// Its highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
@@ -33,14 +33,14 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// What the replica signs, in the domain of the instance that it stops.
+    /// The statement that the replica signs, in the domain of the instance that it stops.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark);
         stop_statement(domain, self.replica, self.stable_mark(), prepared)
     }
 
-    /// The place of its stable checkpoint, and the chain hash there.
+    /// The sequence number and chain hash of its stable checkpoint.
     #[must_use]
     pub fn stable_mark(&self) -> (Sequence, Hash256) {
         self.stable.as_ref().map_or(Default::default(), |stable| (stable.proof.checkpoint.sequence, stable.chain))
@@ -73,12 +73,12 @@ impl Stop {
 pub struct Beginning {
     /// The highest stable checkpoint. A node that lacks the links before it fetches this state.
     pub stable: Option<Arc<Stable>>,
-    /// The highest certificate: the history that the next protocol goes on from. `None` where nothing was prepared.
+    /// The highest certificate. The next protocol continues from its history. `None` if nothing was prepared.
     pub prepared: Option<Arc<Prepared>>,
 }
 
 impl Beginning {
-    /// Where the history ends, and its chain hash; `None` where it is empty.
+    /// The history's last sequence number and chain hash; `None` if it is empty.
     #[must_use]
     pub fn end(&self) -> Option<(Sequence, Hash256)> {
         self.prepared.as_ref().map(|prepared| (prepared.mark.sequence, prepared.mark.hash))

@@ -1,4 +1,4 @@
-//! What do the hybrid's replicas say to each other?
+//! The hybrid's messages.
 //!
 //! The messages of each phase, and those that change the phase. Each statement is signed in the domain of its instance.
 //! Messages name their era, except in the first era, which most clusters never leave.
@@ -25,10 +25,10 @@ pub fn alarm(domain: &Domain) -> Statement {
     Statement::new(domain, ALARM)
 }
 
-/// The kind of a statement that a replica is calm, among those of the hybrid in PBFT's instance.
+/// The kind of a calm statement, among the hybrid's statements in PBFT's instance.
 const CALM: u8 = 6;
 
-/// What a replica signs whose threat level was below *high* for the dwell time.
+/// The statement that a replica signs once its threat level has stayed below *high* for the dwell time.
 #[must_use]
 pub(super) fn calm(domain: &Domain) -> Statement {
     Statement::new(domain, CALM)
@@ -90,7 +90,7 @@ pub enum Message {
         #[serde(with = "in_era")]
         message: Box<Message>,
     },
-    /// About epochs.
+    /// A message about epochs.
     Epoch(Box<epoch::Message>),
 }
 

@@ -80,31 +80,31 @@ pub struct Hybrid<R: Rules = AllOn> {
     /// How often it has returned to the two rounds.
     era: u64,
 
-    /// Stopped, it serves those who lack a part of its history.
+    /// The two rounds. Once stopped, they serve their history to peers that lack it.
     rounds: Rounds<R>,
     opening: Option<Pbft<R>>,
     opened: Option<Arc<pbft::Committed>>,
     bft: Option<Pbft<R>>,
-    /// Whether PBFT waits for a state, and executes nothing before it has one.
+    /// Whether PBFT waits for a snapshot before it executes anything.
     held: bool,
-    /// A state of PBFT to begin with, where what it began with is gone.
+    /// A PBFT checkpoint to start from if the start history is pruned, and its sender.
     rescue: Option<(NodeId, Box<pbft::Stable>)>,
 
     monitor: Monitor,
-    /// By the voters' places.
+    /// Alarms, indexed like the voters.
     alarms: Vec<Option<Signature>>,
     stops: Vec<Option<Arc<Stop>>>,
     has_asked: bool,
 
-    /// Who is calm, by the voters' places, and since when it could be that itself.
+    /// Calm statements, indexed like the voters, and the start of this replica's own calm.
     calm: Vec<Option<Signature>>,
     calm_since: Mono,
     has_asked_to_leave: bool,
-    /// With which state PBFT has ended, by the voters' places.
+    /// Signatures of PBFT's final state, indexed like the voters.
     roots: Vec<Option<(Sealed, Signature)>>,
     /// Proof of a later era.
     next: Option<Ahead>,
-    /// Who was convicted, and in which era.
+    /// Each convicted node with its era.
     convicted: Vec<(u64, NodeId)>,
     /// Changes of voters that wait for the rounds while PBFT orders requests.
     changes: Vec<Arc<Bundle>>,
@@ -130,7 +130,7 @@ impl<R: Rules> Hybrid<R> {
             image.hard.clone();
         let rounds = rounds.map(|hard| *hard).unwrap_or_default();
         let sealed = rounds.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
-        // Where PBFT has begun the snapshot may still be that of the rounds, for those who lack it.
+        // After PBFT has begun, the stored snapshot may still be that of the rounds. They serve it to peers.
         let is_of_rounds = |snapshot: &Arc<Snapshot>| !begun || Some(snapshot.meta.index) == sealed;
         let with = |hard: rounds::HardState| DiskImage {
             hard,
@@ -202,7 +202,7 @@ impl<R: Rules> Hybrid<R> {
         replica
     }
 
-    /// A store of this replica that holds nothing.
+    /// An empty store of this replica.
     fn empty_image<H: Default>(&self) -> DiskImage<H> {
         let (format, incarnation) = (self.format.clone(), self.incarnation);
         DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: Base::NONE, snapshot: None }
@@ -262,9 +262,9 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Hands an input to the protocol that has the state machine and the clients.
+    /// Passes an input to the protocol that owns the state machine and the clients.
     fn step_current(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        // Messages are handed on where they are told apart.
+        // Messages do not come this way: `receive` routes them.
         if self.bft.is_some() {
             if let Some(input) = input.with_message(|_| None) {
                 self.step_bft(now, input, out);
@@ -286,7 +286,7 @@ impl<R: Rules> Hybrid<R> {
         self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), store, out);
     }
 
-    /// When it wants to be woken: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
+    /// The time of its next timer: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         self.signer.as_ref()?;
@@ -352,12 +352,12 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Sends what is of its era.
+    /// Sends a message of the current era.
     fn tell(&self, to: NodeId, message: Message, after: Option<Ticket>, out: &mut Effects) {
         out.send(to, self.in_era(message), after);
     }
 
-    /// A message of its era.
+    /// Wraps a message with the current era.
     fn in_era(&self, message: Message) -> Message {
         match self.era {
             0 => message,

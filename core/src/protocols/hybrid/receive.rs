@@ -28,7 +28,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// A message of its own era.
+    /// Handles a message of the current era.
     fn receive_now(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         self.listen(from, &message);
         match message {
@@ -50,7 +50,7 @@ impl<R: Rules> Hybrid<R> {
             // the primary may propose the next request before it learns that the first one ended the instance.
             Message::Opening(message) if self.is_of_statements(&message) => {}
             Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
-            // For `Epochs`.
+            // `Epochs` handles these.
             Message::InEpoch { .. } | Message::Epoch(_) => {}
             Message::Bft(pbft::Message::Stable(stable)) if self.bft.is_none() => {
                 if stable.proof.is_proven(&self.quorum) {

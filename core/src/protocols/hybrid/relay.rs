@@ -14,7 +14,7 @@ use crate::rules::Rules;
 use crate::storage::Write;
 use crate::types::{Incarnation, Ticket};
 
-/// Who runs inside.
+/// An inner protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Rounds,
@@ -22,7 +22,7 @@ pub(super) enum Part {
     Bft,
 }
 
-/// The writes of one replica, by whose they are.
+/// Maps a replica's writes to the inner protocols that issued them.
 #[derive(Clone, Debug)]
 pub(super) struct Tickets {
     incarnation: Incarnation,
@@ -57,13 +57,13 @@ impl Tickets {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }
 
-    /// The ticket under which a part's write went out; `None` where it is durable.
+    /// The hybrid's ticket for a part's write; `None` if the write is durable.
     fn of(&self, part: Part, ticket: Ticket) -> Option<Ticket> {
         let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == ticket.sequence;
         self.outstanding.iter().find(same).map(|(outer, ..)| self.ticket(*outer))
     }
 
-    /// The disk confirms all writes up to `ticket`. Returns whose they were, in order.
+    /// The disk confirms all writes up to `ticket`. Returns each one's part and inner ticket, in order.
     pub(super) fn complete(&mut self, ticket: Ticket) -> Vec<(Part, Ticket)> {
         let mut done = Vec::new();
         if ticket.incarnation != self.incarnation {
@@ -84,7 +84,7 @@ impl Tickets {
 type Wrappers<M, E> = (fn(M) -> Message, fn(E) -> PartEvent);
 
 impl<R: Rules> Hybrid<R> {
-    /// Passes on what a part asks for. `applies`: whether the state machine and the clients are its own.
+    /// Passes on a part's effects. `applies`: whether the part owns the state machine and the clients.
     pub(super) fn relay<M, H, E>(
         &mut self,
         part: Part,
@@ -143,7 +143,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// The ticket of a write of its own.
+    /// Issues a ticket for a write of the hybrid itself.
     pub(super) fn issue(&mut self, out: &Effects) -> Ticket {
         let ticket = self.tickets.issue();
         if out.is_immediate() {
@@ -152,7 +152,7 @@ impl<R: Rules> Hybrid<R> {
         ticket
     }
 
-    /// Writes how far it is.
+    /// Writes the hybrid's era, phase and convictions.
     pub(super) fn write_numbers(&mut self, out: &mut Effects) {
         let ticket = self.issue(out);
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
@@ -160,7 +160,7 @@ impl<R: Rules> Hybrid<R> {
         out.write(|| Write { ticket, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
     }
 
-    /// What each write says anew.
+    /// The fields that every write repeats.
     pub(super) fn numbers(&self) -> HardState {
         let ended = self.bft.as_ref().and_then(|bft| bft.ended());
         let (era, convicted) = (self.era, self.convicted.clone());

@@ -1,4 +1,4 @@
-//! Which guards of the hybrid can the laboratory switch off?
+//! The rules of the hybrid that the laboratory can switch off.
 
 crate::rules::rules! {
     /// Certificates and votes need ⌊(n+f)/2⌋ + 1 replicas.

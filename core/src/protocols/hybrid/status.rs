@@ -28,7 +28,7 @@ pub struct Replica {
     pub signs: Vec<(NodeId, u64)>,
     /// The replicas whose alarms it has received.
     pub alarms: Vec<NodeId>,
-    /// Whose stop statements are here.
+    /// The replicas whose stop statements it has received.
     pub stops: Vec<NodeId>,
     /// The two rounds, until PBFT begins.
     pub rounds: Option<rounds::Replica>,
@@ -40,7 +40,7 @@ pub struct Replica {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Its term, as the whole cluster counts them.
+    /// Its view or term, as a term that rises across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         match (&self.bft, &self.opening) {

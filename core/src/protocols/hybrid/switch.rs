@@ -28,7 +28,7 @@ use crate::rules::{Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{NodeId, Now, RequestNumber, Sequence, Span, Ticket};
 
-/// The stop statements that a value of the opening instance holds, where it is what an honest replica prepares there.
+/// The stop statements in a value of the opening, if they form a valid quorum.
 pub(super) fn statements(value: &pbft::Value, quorum: &Byzantine, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
     let stops = decode(bundle)?;
@@ -43,7 +43,7 @@ pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Does what has become possible.
+    /// Moves through the phases as far as possible.
     pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
         self.watch(now, out);
         let phase = self.phase();
@@ -67,7 +67,7 @@ impl<R: Rules> Hybrid<R> {
         self.note_changes(now, out);
     }
 
-    /// Looks at the signs, and says so where they are bad.
+    /// Checks the threat level, and raises an alarm at *high* or above.
     fn watch(&mut self, now: Now, out: &mut Effects) {
         if self.phase() != Phase::Rounds {
             return;
@@ -124,7 +124,7 @@ impl<R: Rules> Hybrid<R> {
         self.begin_opening(now, out);
     }
 
-    /// Its own statement, and the instance that decides which of them count.
+    /// Broadcasts this replica's stop statement and starts the opening, which decides the statements that count.
     pub(super) fn begin_opening(&mut self, now: Now, out: &mut Effects) {
         let Some(own) = self.rounds.statement() else { return };
         self.on_stop(&own);
@@ -135,7 +135,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// With a quorum's statements: asks for the decision that these are what counts.
+    /// Proposes a quorum of stop statements to the opening, once this replica has one.
     fn ask_for_decision(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.signer.clone().filter(|_| !self.has_asked) else { return };
         let mut stops: Vec<Arc<Stop>> = self.stops.iter().flatten().cloned().collect();
@@ -159,13 +159,13 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// What PBFT begins with is decided.
+    /// Stores the opening's decision.
     fn open(&mut self, decided: Arc<pbft::Committed>, out: &mut Effects) {
         (self.opened, self.opening) = (Some(decided), None);
         self.write_numbers(out);
     }
 
-    /// A node proves the decision.
+    /// Handles the opening's decision, which a peer sends with its proof.
     pub(super) fn on_opened(&mut self, now: Now, decided: pbft::Committed, out: &mut Effects) {
         let subject = decided.decided.subject;
         let proven = subject.sequence == Sequence(1)
@@ -190,7 +190,7 @@ impl<R: Rules> Hybrid<R> {
         Some(begin(&self.statements_in(&self.opened.as_ref()?.value)?))
     }
 
-    /// Executes the history that goes on, as far as it is here; where all of it is applied, PBFT begins.
+    /// Executes the available part of the start history. Starts PBFT once all of it is applied.
     fn conclude(&mut self, now: Now, out: &mut Effects) {
         let Some(beginning) = self.beginning() else { return };
         let end = beginning.prepared.as_ref().map(|prepared| prepared.mark);
@@ -198,13 +198,13 @@ impl<R: Rules> Hybrid<R> {
         self.rounds.conclude(now, end, &mut inner);
         self.relay_rounds(inner, out);
         if !self.rounds.is_idle() || self.rounds.ended().is_some() {
-            // Where the epoch has ended the next one begins with rounds.
+            // If the epoch has ended, the next one starts with the two rounds.
             return;
         }
         if self.rounds.has_concluded(end) {
             self.begin_bft(now, out);
         } else if let Some((from, stable)) = self.rescue.take() {
-            // What it lacks is gone everywhere: it begins with a later state, and executes nothing before it has that.
+            // The missing links are pruned everywhere. Start from a later state, and execute nothing until it arrives.
             self.held = true;
             self.begin_bft(now, out);
             self.step_bft(now, Input::Receive { from, message: pbft::Message::Stable(stable) }, out);
@@ -234,7 +234,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Tells how far it is, and again what the others may lack while it waits for them.
+    /// Broadcasts this replica's phase, and repeats the statements that its peers may lack.
     pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
         self.go_ahead(now, out);
         let (phase, settings) = (self.phase(), &self.config.settings.bft);
@@ -256,12 +256,12 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// What it has said is all that it will ever have helped to commit, restarted or not.
+    /// The write that the stop statement waits for. The statement must cover all its commits, even after a restart.
     fn promise_of_stop(&self) -> Option<Ticket> {
         if self.on(Rule::HybridPersistBeforeStop) { self.tickets.promise() } else { None }
     }
 
-    /// Helps one that is not as far.
+    /// Helps a peer that is in an earlier phase.
     pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
         let (own, voters) = (self.phase(), self.quorum.voters().len());
         let pause = Span(self.config.settings.bft.retransmit.0 / 2);
@@ -284,8 +284,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether the opening instance may see a message: its replicas prepare stop statements of a quorum, at its first
-    /// place, and nothing else.
+    /// Whether the opening may see a message. It prepares only a quorum of stop statements, and only at sequence number
+    /// 1.
     pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
         let place = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
         !self.on(Rule::HybridOpeningHoldsStatements) || (place == Sequence(1) && self.is_of_statements(message))

@@ -18,32 +18,32 @@ use crate::types::{Mono, NodeId, Span};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// Nothing.
+    /// No signs.
     #[default]
     None,
     /// One or two signs.
     Low,
-    /// Three to five: no changes of members any more.
+    /// Three to five signs. Membership changes wait.
     Medium,
     /// Six or more signs, or consecutive terms without progress: switch to PBFT.
     High,
-    /// A node has lied: it is proven.
+    /// Evidence proves that a node has lied.
     Critical,
 }
 
-/// Signs of one peer from which on a level holds.
+/// The number of one peer's signs at which each level starts.
 const LOW_FROM: u64 = 1;
 const MEDIUM_FROM: u64 = 3;
 const HIGH_FROM: u64 = 6;
 
-/// No more are counted: a flood is not remembered longer than the window.
+/// The cap on a peer's count, so that a flood is forgotten within the window.
 const MOST: u64 = 10;
 
-/// Terms in a row without the execution of what waits, from which on the level is high.
+/// This many consecutive terms that fail to execute a pending request make the level *high*.
 const FRUITLESS_TERMS: u32 = 2;
 
 impl Level {
-    /// The level of so many signs of one peer.
+    /// The level for this many signs from one peer.
     #[must_use]
     pub fn of(signs: u64) -> Self {
         match signs {
@@ -63,7 +63,7 @@ pub struct Settings {
     pub window: Span,
     /// How long the level has to be below *high* before the first return; twice as long after each further switch.
     pub dwell: Span,
-    /// What the dwell time grows to at the most.
+    /// The cap on the dwell time.
     pub longest_dwell: Span,
 }
 
@@ -74,7 +74,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The dwell time after so many returns. `grows`: the rule `hybrid.dwell-doubles`.
+    /// The dwell time after this many returns. `grows`: the rule `hybrid.dwell-doubles`.
     #[must_use]
     pub fn dwell_after(&self, returns: u64, grows: bool) -> Span {
         let doublings = if grows { returns.min(32) } else { 0 };
@@ -86,12 +86,12 @@ impl Settings {
     }
 }
 
-/// What is remembered of one peer: how many signs there were at some time.
+/// One peer's count of signs at a point in time.
 #[derive(Clone, Copy, Debug)]
 struct Count {
     peer: NodeId,
     signs: u64,
-    /// Up to when the leak is counted.
+    /// The time up to which the decay is applied.
     since: Mono,
 }
 
@@ -117,7 +117,7 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Nothing has happened yet.
+    /// A monitor without signs.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self { settings, counts: Vec::new(), convicted: None, fruitless: None }
@@ -140,14 +140,14 @@ impl Monitor {
         self.convicted = Some(now);
     }
 
-    /// So many terms in a row have not executed the oldest request that waits.
+    /// Records that `terms` consecutive terms have failed to execute the oldest pending request.
     pub fn terms_without_result(&mut self, terms: u32, now: Mono) {
         if terms >= FRUITLESS_TERMS {
             self.fruitless = Some(now);
         }
     }
 
-    /// The signs that are remembered, by peer; nothing of peers without any.
+    /// The current count of each peer that has any signs.
     pub fn signs(&self, now: Mono) -> impl Iterator<Item = (NodeId, u64)> {
         let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).signs));
         counts.filter(|(_, signs)| *signs > 0)

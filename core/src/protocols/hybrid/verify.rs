@@ -53,7 +53,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Also those of the stop statements that requests hold.
+    /// Lists the signatures in a message of the opening, including those of the stop statements in its requests.
     fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<Claim>) {
         message.claims(&self.config.domain(era, 1, Family::Pbft), &self.quorum, from, claims);
         let rounds = self.config.domain(era, 0, Family::Hybrid);

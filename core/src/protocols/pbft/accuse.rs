@@ -17,13 +17,13 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Hears the attestations of a message that is verified.
+    /// Checks the attestations in a verified message.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let quorum = &self.quorum;
         self.accuser.listen(0, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
     }
 
-    /// Passes evidence on and asks for its decision, where it is time.
+    /// Broadcasts the evidence that is due, and submits it for ordering.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
         let said = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in said {

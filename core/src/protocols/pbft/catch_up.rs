@@ -1,4 +1,4 @@
-//! How does a replica get what it has missed?
+//! Catch-up: retransmission of what a replica has missed.
 //!
 //! A waiting replica periodically reports its progress ([`StatusReport`]). Its peers answer with exactly what it lacks:
 //! the new view, view changes, pre-prepares, their own prepares and commits, committed batches with proof, or a
@@ -18,20 +18,20 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Span};
 
-/// Most sequence numbers that one answer speaks of.
+/// The most sequence numbers in one answer.
 const PER_ANSWER: usize = 32;
 
-/// Most bundles that are relayed again at once.
+/// The most bundles that are relayed again at once.
 const RELAYED_AGAIN: usize = 16;
 
-/// After so many rounds without any progress requests that wait are to be ordered anew.
+/// After this many polls without progress, a replica asks the primary to order its pending requests again.
 const ANEW_AFTER: u64 = 3;
 
 /// With up to this many voters, every peer answers. In larger clusters they take turns.
 const ALL_ANSWER: usize = 7;
 
 impl<R: Rules> Pbft<R> {
-    /// Whether something should happen here that depends on others.
+    /// Whether this replica waits for its peers.
     pub(super) fn waits(&self) -> bool {
         let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
@@ -68,7 +68,7 @@ impl<R: Rules> Pbft<R> {
         self.go_on_with_transfer(out);
     }
 
-    /// Asks all for the bodies that this view's beginning names and that are not here.
+    /// Asks all peers for the missing bodies of the new view's pre-prepares.
     fn ask_for_bodies(&self, out: &mut Effects) {
         let lacks = |slot: &super::slots::Slot| {
             let hash = slot.accepted_in(self.view)?.hash;
@@ -78,14 +78,14 @@ impl<R: Rules> Pbft<R> {
         self.ask_for_values(missing, None, out);
     }
 
-    /// Passes the oldest requests on to the primary once more (§4.1). Where nothing has happened for some rounds they
-    /// may have been executed before this replica's memory begins: then it asks for them to be ordered anew.
+    /// Relays the oldest requests to the primary again (§4.1). After several polls without progress it asks to have
+    /// them ordered again, because they may have been executed before this replica's cached replies begin.
     fn relay_again(&self, out: &mut Effects) {
         let anew = self.timers.rounds >= ANEW_AFTER;
         self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), anew, out);
     }
 
-    /// Passes requests on to the primary, where that is another replica (§4.1).
+    /// Relays requests to the primary, unless this replica is the primary or is changing views (§4.1).
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, anew: bool, out: &mut Effects) {
         let Some(primary) = self.primary().filter(|primary| *primary != self.kernel.id && !self.changing) else {
             return;
@@ -96,8 +96,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Asks for bodies: of `prepared`'s voters f+1, so that an honest one is among them that has it; of all where none
-    /// is named.
+    /// Asks f+1 signers of `prepared` for bodies, so that an honest holder is among them. Without `prepared`, asks all
+    /// peers.
     pub(super) fn ask_for_values(
         &self,
         mut missing: Vec<(Sequence, Hash256)>,
@@ -120,7 +120,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether it is this replica's turn to answer one that asks.
+    /// Whether it is this replica's turn to answer `from`.
     fn answers(&mut self, now: Now, from: NodeId, round: u64) -> bool {
         let (Some(own), Some(place)) = (self.place_of(self.kernel.id), self.place_of(from)) else { return false };
         let voters = self.quorum.voters().len();
@@ -162,7 +162,7 @@ impl<R: Rules> Pbft<R> {
         self.send_missing(from, report, active, out);
     }
 
-    /// Sends what a peer lacks of each sequence number after those that it has executed.
+    /// Sends the messages that a peer lacks after its last executed sequence number.
     fn send_missing(&self, to: NodeId, report: &StatusReport, active: bool, out: &mut Effects) {
         let Some(place) = self.place_of(self.kernel.id) else { return };
         let after = self.kernel.persist.promise();

@@ -20,7 +20,7 @@ use crate::snapshot::{Snapshot, Taken};
 use crate::types::{NodeId, Now};
 
 impl<R: Rules> Pbft<R> {
-    /// The newest stable snapshot of this replica, durable or on its way to the disk.
+    /// This replica's newest stable snapshot, durable or being written.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
@@ -36,8 +36,8 @@ impl<R: Rules> Pbft<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         self.snapshots.pending.push(made);
-        // Where it ends no checkpoint is proven in this instance: a node that took the state from that, without the
-        // value, would not know that it is the last, and would execute what is void.
+        // Sign no checkpoint at the end of the instance. A node that fetched this state without the value would not
+        // know that it is the last, and would execute void batches.
         let is_last = self.ended == Some(sequence) && (self.is_over() || self.successors.is_some());
         let Some(signer) = self.kernel.signer.as_ref().filter(|_| self.snapshots.is_checkpoint(sequence) && !is_last)
         else {
@@ -61,7 +61,7 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, Ignored::NotNeeded, out);
         }
         if !self.is_in_window(sequence) {
-            // Who says so is far ahead, or lies; asking around shows which.
+            // The sender is far ahead, or lies. Polling the peers shows which.
             self.timers.hurry(now);
             return self.ignore(from, Ignored::OutsideWindow, out);
         }
@@ -84,7 +84,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// A proven checkpoint that is newer than one's own: the window moves, and what it covers goes (§4.3).
+    /// Adopts a newer stable checkpoint: moves the window and discards what the checkpoint covers (§4.3).
     pub(super) fn adopt_stable(&mut self, now: Now, proof: &Arc<StableCheckpoint>, out: &mut Effects) {
         let sequence = proof.checkpoint.sequence;
         if sequence <= self.low() {

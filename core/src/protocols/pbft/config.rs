@@ -1,4 +1,4 @@
-//! Which settings does a PBFT replica take, and which combinations make sense?
+//! PBFT's settings and their validation.
 //!
 //! [`Settings`] are plain data, for scenario files; [`Config`] adds the rules and
 //! the keys.
@@ -15,38 +15,38 @@ use crate::types::{NodeId, Span};
 /// Settings of a cluster, the same at all its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The cluster, by a number that no other one has.
+    /// The cluster's unique id.
     pub cluster: u64,
     /// The number of the configuration.
     pub configuration: u64,
-    /// The instance of the protocol: rises with each switch.
+    /// The protocol instance. It increases with each switch.
     pub instance: u64,
-    /// Who orders, sorted, without repetition. They stay the same within an instance.
+    /// The voters, sorted and distinct. They stay the same within an instance.
     pub voters: Vec<NodeId>,
-    /// At most this many requests in a batch; one bundle goes however many it holds.
+    /// The most requests in a batch. A batch of one bundle may exceed it.
     pub max_batch_requests: u32,
-    /// At most this many bytes of payload in a batch; one bundle goes however large it is.
+    /// The most payload bytes in a batch. A batch of one bundle may exceed it.
     pub max_batch_bytes: u32,
     /// At most this many batches ordered and not executed yet.
     pub pipeline: u32,
-    /// A checkpoint after each so many sequence numbers (§4.3: K).
+    /// The sequence numbers between two checkpoints (§4.3: K).
     pub checkpoint_interval: u32,
     /// How many sequence numbers after a stable checkpoint may be used (§4.3: L).
     pub window: u32,
-    /// How long a request may wait before its replica asks for another view, and what that time grows to at the most:
-    /// it doubles with each consecutive view change (§4.5.2).
+    /// The base and the cap of the time that a request may wait before its replica starts a view change. The time
+    /// doubles with each consecutive view change (§4.5.2).
     pub request_timeout: (Span, Span),
     /// A waiting replica asks for what it lacks at this interval.
     pub retransmit: Span,
     /// An idle replica reports its progress at this interval.
     pub idle_status: Span,
-    /// Which log times are believed.
+    /// The log times that a replica accepts.
     pub tolerance: Tolerance,
-    /// How many requests wait, and how many replies are remembered.
+    /// The limits on pending requests and cached replies.
     pub limits: Limits,
     /// At most this many bytes of a snapshot in one message.
     pub chunk_bytes: u32,
-    /// A longer snapshot is not taken in: what arrives is held in memory.
+    /// The largest snapshot that a replica fetches. A transfer is held in memory.
     pub max_snapshot_bytes: u32,
     /// Whether replicas look for evidence of lies, pass it on and ask for convictions.
     pub evidence: bool,
@@ -77,7 +77,7 @@ impl Settings {
         }
     }
 
-    /// Where the replicas' statements mean something.
+    /// The signature domain of this instance.
     #[must_use]
     pub fn domain(&self) -> Domain {
         let Self { cluster, configuration, instance, .. } = *self;
@@ -132,23 +132,23 @@ impl Settings {
 pub struct Config<R = AllOn> {
     /// Plain data.
     pub settings: Settings,
-    /// Which guards hold.
+    /// The rules that are on.
     pub rules: R,
-    /// The replicas' keys, as far as they are here.
+    /// The signing keys that this process has.
     pub signers: Arc<dyn Signers>,
-    /// Where it is one epoch of a cluster whose voters change.
+    /// Set if the instance is one epoch of a cluster whose voters change.
     pub epoch: Option<Epoch>,
 }
 
-/// An instance that is one epoch ([`epoch`](crate::replica::epoch)): it looks for changes of members, and begins with a root.
+/// Marks an instance as one [`epoch`](crate::replica::epoch), which starts from a root and ends at a membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Epoch {
-    /// What it begins with; `None` for the first.
+    /// The epoch's initial state; `None` for the first epoch.
     pub root: Option<Arc<Root>>,
 }
 
 impl<R: Rules> Config<R> {
-    /// All of it.
+    /// Validates the settings and builds the configuration.
     ///
     /// # Errors
     /// Settings that cannot work.
@@ -157,7 +157,7 @@ impl<R: Rules> Config<R> {
         Ok(Self { settings, rules, signers, epoch: None })
     }
 
-    /// What it begins with, where that is not nothing.
+    /// The epoch's initial state, if there is one.
     #[must_use]
     pub fn root(&self) -> Option<&Arc<Root>> {
         self.epoch.as_ref()?.root.as_ref()
@@ -176,7 +176,7 @@ pub enum ConfigError {
     /// A limit of zero would stop everything.
     #[error("{name} must be at least 1")]
     Zero {
-        /// Which setting.
+        /// The setting's name.
         name: &'static str,
     },
     /// Replicas would wait at each checkpoint until all know that it is stable.
@@ -190,9 +190,9 @@ pub enum ConfigError {
     /// The range is empty or starts at zero.
     #[error("request_timeout must be above zero and not above its cap, and is {base} to {cap} microseconds")]
     RequestTimeout {
-        /// The first one.
+        /// The first timeout.
         base: Span,
-        /// The longest one.
+        /// The longest timeout.
         cap: Span,
     },
     /// A lost message would cost a view.

@@ -1,4 +1,4 @@
-//! How does PBFT serve as one epoch of a cluster whose voters change?
+//! PBFT as one epoch of a cluster whose voters change.
 //!
 //! An instance ends with the batch that holds the first valid membership change, and executes that whole batch. The
 //! next instance uses the final state, its *root*, as its stable checkpoint. A replica without that state fetches it.
@@ -23,7 +23,7 @@ use crate::types::{Incarnation, LogIndex, NodeId, Sequence, Ticket};
 in_epochs!(Message::Later, HardState);
 
 impl Settings {
-    /// What epochs need to know of them, where statements are of this domain.
+    /// The settings that epochs need, with this signature domain.
     pub(crate) fn for_epochs(&self, domain: Domain, signers: &Arc<dyn Signers>) -> Setting {
         let Self { retransmit, idle_status, chunk_bytes, .. } = *self;
         Setting { domain, signers: Arc::clone(signers), pause: retransmit, idle: idle_status, chunk_bytes }
@@ -108,7 +108,7 @@ impl<R: Rules> Instance for Pbft<R> {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Takes note of the first change of members that is valid: the epoch ends with this batch.
+    /// Ends the epoch with this batch if it holds a valid membership change.
     pub(super) fn look_for_change(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
         let (epoch, by_anybody) = (self.kernel.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
         let void = |reason| out.note(|| Event::ChangeVoid { reason }.into());
@@ -117,12 +117,12 @@ impl<R: Rules> Pbft<R> {
         (self.ended, self.successors) = (Some(sequence), Some(members));
     }
 
-    /// What its writes say of the epoch.
+    /// The end of the epoch, as each write records it.
     pub(super) fn ended_with(&self) -> Option<Box<(Sequence, Membership)>> {
         Some(Box::new((self.ended?, self.successors.clone()?)))
     }
 
-    /// One without a vote says nothing; it may get one later, so it notices what is done.
+    /// The step of a non-voter. It sends nothing, but tracks completed work, because it may become a voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(ticket) => self.kernel.persist.complete(ticket),

@@ -1,4 +1,4 @@
-//! What happened at a PBFT replica, and why?
+//! The events of a PBFT replica.
 //!
 //! Typed events in the past tense with the values that decided, as in
 //! [`event`](crate::event). Dropping every one changes nothing else.
@@ -24,7 +24,7 @@ pub enum Event {
     },
     /// A backup passed requests on to the primary (§4.1).
     RequestsRelayed {
-        /// To whom.
+        /// The primary.
         primary: NodeId,
         /// How many bundles.
         bundles: u64,
@@ -33,58 +33,58 @@ pub enum Event {
     Proposed {
         /// In this view.
         view: Term,
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
         /// The hash of batch and view.
         hash: Hash256,
         /// How many requests it holds.
         requests: u64,
     },
-    /// A backup accepted a pre-prepare and said so (§4.2).
+    /// A backup accepted a pre-prepare and sent its prepare (§4.2).
     PrePrepareAccepted {
         /// In this view.
         view: Term,
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// The content.
+        /// The value's hash.
         hash: Hash256,
     },
     /// A backup refused a pre-prepare (§4.2).
     PrePrepareRefused {
         /// In this view.
         view: Term,
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// Why.
+        /// The reason.
         reason: Refusal,
     },
-    /// A pre-prepare and enough prepares are here (§4.2: `prepared`).
+    /// The replica has a pre-prepare and enough prepares (§4.2: `prepared`).
     Prepared {
         /// In this view.
         view: Term,
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// What.
+        /// The value's hash.
         hash: Hash256,
-        /// Who said so, the primary included.
+        /// The signers, including the primary.
         by: Vec<NodeId>,
-        /// How many had to.
+        /// The quorum size.
         needed: u32,
     },
-    /// Enough commits are here (§4.2: `committed-local`).
+    /// The replica has enough commits (§4.2: `committed-local`).
     Committed {
         /// In this view.
         view: Term,
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// What.
+        /// The value's hash.
         hash: Hash256,
-        /// Who said so.
+        /// The signers.
         by: Vec<NodeId>,
     },
-    /// All before it is executed, and now so is this: its entries are in the log.
+    /// The replica executed the next batch in order: its entries are in the log.
     Executed {
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
         /// How many entries.
         entries: u64,
@@ -93,34 +93,34 @@ pub enum Event {
     },
     /// Another replica proved that a value is committed (the message was missed).
     CaughtUp {
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
     },
     /// The state at a checkpoint was hashed and signed (§4.3).
     CheckpointTaken {
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
         /// The last entry in it.
         index: LogIndex,
         /// The hash of the snapshot.
         snapshot: Hash256,
     },
-    /// A quorum has signed a checkpoint: the log before it may go (§4.3).
+    /// A quorum has signed a checkpoint: the log before it may be discarded (§4.3).
     CheckpointStable {
-        /// Which number.
+        /// The sequence number.
         sequence: Sequence,
-        /// Who signed.
+        /// The signers.
         by: Vec<NodeId>,
         /// Whether this replica has the state.
         held: bool,
     },
     /// The timer of the oldest request was set (§4.5.2).
     RequestTimerSet {
-        /// How long it runs.
+        /// Its length.
         timeout: Span,
-        /// After how many view changes in a row.
+        /// The number of view changes in a row so far.
         attempts: u32,
     },
     /// The replica left its view (§4.4).
@@ -129,25 +129,25 @@ pub enum Event {
         from: Term,
         /// The one that it asks for.
         to: Term,
-        /// Why.
+        /// The reason.
         reason: ViewChangeReason,
     },
     /// A view change arrived (§4.4).
     ViewChangeCounted {
         /// For this view.
         view: Term,
-        /// From whom.
+        /// The sender.
         from: NodeId,
         /// How many there are for the replica's own view.
         count: u32,
-        /// How many make a new view.
+        /// The quorum size.
         needed: u32,
     },
     /// The new primary has enough view changes and made a new view of them (§4.4).
     NewViewMade {
         /// The view.
         view: Term,
-        /// Whose view changes it rests on.
+        /// The senders of the view changes that it cites.
         by: Vec<NodeId>,
         /// min-s: it begins after this checkpoint.
         after: Sequence,
@@ -158,7 +158,7 @@ pub enum Event {
     NewViewRefused {
         /// The view.
         view: Term,
-        /// Why.
+        /// The reason.
         reason: NewViewRefusal,
     },
     /// The replica takes part in a new view (§4.4).
@@ -169,28 +169,28 @@ pub enum Event {
         primary: NodeId,
         /// How many values it orders again.
         reordered: u64,
-        /// How many of their bodies are not here.
+        /// How many of their bodies the replica lacks.
         missing: u64,
     },
     /// The replica began to fetch the state of a checkpoint.
     TransferBegan {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// From whom.
+        /// The peer that serves it.
         from: NodeId,
         /// How many bytes there are.
         bytes: u64,
     },
     /// A snapshot did not have the proven hash and was thrown away.
     TransferSpoilt {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// Who sent all of it, where it was one.
+        /// The sender, if all chunks came from one peer.
         by: Option<NodeId>,
     },
-    /// The state of a checkpoint took the place of the replica's own.
+    /// A fetched snapshot replaced the replica's state.
     Transferred {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
         /// The last entry in it.
         index: LogIndex,
@@ -200,16 +200,16 @@ pub enum Event {
         /// The last sequence number that it has executed.
         executed: Sequence,
     },
-    /// A message came with a signature that does not hold.
+    /// A message had an invalid signature.
     Forged {
-        /// On whose channel.
+        /// The peer on whose channel it arrived.
         from: NodeId,
     },
-    /// A message was of no use.
+    /// The replica ignored a message.
     Ignored {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// Why.
+        /// The reason.
         reason: Ignored,
     },
 }
@@ -217,23 +217,23 @@ pub enum Event {
 /// Why a pre-prepare is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The primary has ordered something else there, in the same view.
+    /// The primary has ordered another value at this sequence number in this view.
     OtherDigest {
-        /// What was accepted before.
+        /// The hash of the value accepted earlier.
         accepted: Hash256,
     },
-    /// The log time is not believed.
+    /// The log time is outside the tolerance.
     LogTime,
     /// No honest primary makes such a batch.
     Malformed,
-    /// Something else is committed there.
+    /// Another value is committed at this sequence number.
     Decided,
 }
 
 /// Why a replica leaves a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ViewChangeReason {
-    /// A request waited for so long.
+    /// A request waited this long.
     RequestWaited(Span),
     /// The new view did not begin within this time.
     NewViewMissing(Span),
@@ -253,16 +253,16 @@ pub enum NewViewRefusal {
     DoesNotFollow,
 }
 
-/// Why a message is of no use.
+/// Why a message is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ignored {
     /// Its sender does not vote.
     NotAVoter,
-    /// No honest replica says it.
+    /// No honest replica sends it.
     Malformed,
     /// It is about a view that is over.
     OldView,
-    /// It is about a view that has not begun here. Such messages are kept by now; older traces hold this reason.
+    /// It belongs to a later view. Replicas now buffer such messages; only older traces hold this reason.
     LaterView,
     /// Its sequence number lies outside of the window.
     OutsideWindow,

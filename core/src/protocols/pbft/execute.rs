@@ -19,7 +19,7 @@ use crate::rules::Rules;
 use crate::types::{LogIndex, Sequence};
 
 impl<R: Rules> Pbft<R> {
-    /// Executes what is committed and has nothing missing before it.
+    /// Executes committed batches in order, up to the first gap.
     pub(super) fn execute_ready(&mut self, out: &mut Effects) {
         while !self.held
             && !self.is_over()
@@ -37,7 +37,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The proof and the log's new end are durable with the entries.
+    /// Stores the commit certificate and the log's new end, in the same write as the entries.
     fn remember_executed(&mut self, sequence: Sequence, last: LogIndex, value: &Arc<super::Value>) {
         let low = self.low();
         let Some(slot) = self.slots.get_mut(sequence) else { return };
@@ -54,7 +54,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether these requests are executed here, and their answers on their way.
+    /// Whether this bundle is executed and its replies are still pending.
     pub(super) fn is_being_answered(&self, bundle: &Hash256) -> bool {
         let value = |(_, execution): &(LogIndex, Execution)| self.slots.get(execution.sequence)?.decided();
         let values = self.kernel.unanswered.iter().filter_map(value);

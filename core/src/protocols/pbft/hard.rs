@@ -16,29 +16,29 @@ use crate::replica::{StableCheckpoint, epoch};
 use crate::storage::Hard;
 use crate::types::{LogIndex, Sequence, Term};
 
-/// What a replica keeps of one sequence number.
+/// The durable state of one sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardSlot {
     /// The newest pre-prepare that it has accepted, and the primary's signature.
     pub accepted: Option<(Subject, Signature)>,
-    /// The proof of the newest view in which something was prepared here.
+    /// The prepare certificate of the highest view.
     pub prepared: Option<Arc<Prepared>>,
-    /// The proof of what is committed here.
+    /// The commit certificate.
     pub decided: Option<Arc<Decided>>,
-    /// Where the log ends once it is executed; `None` while it is not.
+    /// The log's last index after this batch; `None` until it is executed.
     pub last: Option<LogIndex>,
-    /// The bodies of these, as far as they are here.
+    /// The bodies of these values that the replica has.
     pub values: SmallVec<[Arc<Value>; 1]>,
 }
 
 impl HardSlot {
-    /// The value of this hash, where it is here.
+    /// The value with this hash, if the replica has its body.
     #[must_use]
     pub fn value(&self, hash: Hash256) -> Option<&Arc<Value>> {
         self.values.iter().find(|value| value.hash() == hash)
     }
 
-    /// Takes what a later write says.
+    /// Merges a later write.
     fn absorb(&mut self, later: Self) {
         let Self { accepted, prepared, decided, last, values } = later;
         self.accepted = accepted.or(self.accepted);
@@ -51,7 +51,7 @@ impl HardSlot {
         self.drop_unused();
     }
 
-    /// Holds a body.
+    /// Adds a body.
     pub fn keep(&mut self, value: Arc<Value>) {
         if self.value(value.hash()).is_none() {
             self.values.push(value);
@@ -77,13 +77,13 @@ pub struct HardState {
     pub changing: bool,
     /// The last sequence number whose entries are in the log.
     pub executed: Sequence,
-    /// The proof of its stable checkpoint; `None` at the beginning.
+    /// The proof of its stable checkpoint; `None` before the first.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// How its view began; `None` for the first.
+    /// The new-view message that started its view; `None` in the first view.
     pub new_view: Option<Arc<NewView>>,
     /// By sequence number, after the stable checkpoint.
     pub slots: Vec<(Sequence, HardSlot)>,
-    /// Which epoch this is, and whether it has ended. The rest is of that epoch.
+    /// The epoch, and whether it has ended. The other fields belong to that epoch.
     pub epoch: epoch::HardState,
 }
 

@@ -18,19 +18,19 @@ use crate::types::{LogIndex, Sequence};
 pub type Ending = fn(&Value, &Byzantine) -> bool;
 
 impl<R: Rules> Pbft<R> {
-    /// The state machine has applied the log up to here already. `held`: a part of the log is missing, and nothing is
-    /// executed before a state takes its place.
+    /// Resumes with a state machine that has applied the log through `applied`. `held`: part of the log is missing, so
+    /// nothing executes until a snapshot replaces it.
     pub fn resume(&mut self, applied: LogIndex, held: bool) {
         (self.kernel.apply_asked, self.kernel.applied) = (applied, applied);
         self.held = held;
     }
 
-    /// Executes nothing before it has a state.
+    /// Suspends execution until a snapshot is installed.
     pub fn hold(&mut self) {
         self.held = true;
     }
 
-    /// What is committed at a sequence number, with the proof, where it is held.
+    /// The committed value at a sequence number with its proof, if the replica has both.
     #[must_use]
     pub fn committed(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.slots.get(sequence)?;
@@ -55,13 +55,13 @@ impl<R: Rules> Pbft<R> {
         (self.ending, self.ended) = (Some(ending), ended);
     }
 
-    /// Where the instance has ended: the last number that is executed.
+    /// The last sequence number, if the instance has ended.
     #[must_use]
     pub fn ended(&self) -> Option<Sequence> {
         self.ended
     }
 
-    /// Whether nothing more is executed.
+    /// Whether execution has ended.
     pub(super) fn is_over(&self) -> bool {
         let rule = match self.successors {
             Some(_) => Rule::EpochEndsAtChange,
@@ -70,7 +70,7 @@ impl<R: Rules> Pbft<R> {
         self.ended.is_some() && self.on(rule)
     }
 
-    /// Takes note of a value that is executed.
+    /// Checks whether an executed value ends the instance.
     pub(super) fn look_for_end(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
         if self.ended.is_none() && self.ending.is_some_and(|ends| ends(value, &self.quorum)) {
             self.ended = Some(sequence);
@@ -80,7 +80,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The state at which the instance has ended, once it is made.
+    /// The final state, once its snapshot is taken.
     #[must_use]
     pub fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {
         let ended = self.ended?;

@@ -1,10 +1,10 @@
-//! What do replicas say to each other, and what of it do they sign?
+//! PBFT's messages and their signatures.
 //!
 //! The messages of PBFT §4.2–§4.4. The sender signs each (BFT-PK), so it also serves as proof inside another message. A
 //! signature covers a batch by the hash of its [`Value`]. Bodies travel with the pre-prepare and on request. Catch-up
 //! requests and replies promise nothing and are unsigned, but the statements in them are signed.
 //!
-//! Read `view_change` for what a new view must say.
+//! Read `view_change` for the rules of a new view.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl PrePrepare {
 /// A prepare or a commit (§4.2). The message variant tells which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// What it is about.
+    /// The value that it votes for.
     pub subject: Subject,
     /// The sender's signature.
     pub signature: Signature,
@@ -51,7 +51,7 @@ pub struct Vote {
 /// Proof that a value is committed: commits of a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
-    /// What is committed.
+    /// The committed value.
     pub subject: Subject,
     /// Commits.
     pub certificate: Certificate,
@@ -66,7 +66,7 @@ pub struct Committed {
     pub decided: Arc<Decided>,
 }
 
-/// How far one sequence number is at a replica.
+/// A replica's progress at one sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stage {
     /// It has the view's pre-prepare, with the body.
@@ -86,11 +86,11 @@ pub struct StatusReport {
     pub changing: bool,
     /// Its stable checkpoint.
     pub stable: Sequence,
-    /// The last one that it has executed.
+    /// Its last executed sequence number.
     pub executed: Sequence,
-    /// How often it has asked in vain: in large clusters others answer each time.
+    /// Its polls without progress. In large clusters this selects the peers that answer.
     pub round: u64,
-    /// What follows, as far as it knows of anything.
+    /// Its progress at the sequence numbers after `executed`.
     pub stages: Vec<Stage>,
 }
 
@@ -106,7 +106,7 @@ pub struct Stable {
 /// Requests that a backup passes on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Relayed {
-    /// As they came.
+    /// The bundles, unchanged.
     pub bundles: Vec<Arc<Bundle>>,
     /// The backup still waits for these requests. The primary should order them even if it has executed them, because
     /// the backup does not know that. Sessions execute them only once.
@@ -156,7 +156,7 @@ pub enum Message {
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// About epochs.
+    /// A message about epochs.
     Epoch(Box<epoch::Message>),
 }
 

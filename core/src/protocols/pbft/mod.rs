@@ -98,7 +98,7 @@ pub struct Pbft<R: Rules = AllOn> {
     order: Order,
     executed: Sequence,
 
-    /// Its own commits whose proofs are on their way to the disk.
+    /// Its own commits whose prepare certificates are not durable yet.
     own_commits: VecDeque<(Ticket, Vote)>,
     timers: Timers,
     progress: timers::Progress,
@@ -108,12 +108,12 @@ pub struct Pbft<R: Rules = AllOn> {
     accuser: Accuser,
     /// Whether it has made a step.
     has_begun: bool,
-    /// Whether it executes nothing before it has a state.
+    /// Whether execution waits for a snapshot.
     held: bool,
-    /// Where a value ends the instance, and whether it does.
+    /// The test for a value that ends the instance, and the sequence number at which one did.
     ending: Option<Ending>,
     ended: Option<Sequence>,
-    /// Who votes in the next epoch, where a change of members has ended this one.
+    /// The members of the next epoch, if a membership change has ended this one.
     successors: Option<Membership>,
 }
 
@@ -126,7 +126,7 @@ impl<R: Rules> Protocol for Pbft<R> {
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let settings = &config.settings;
-        // What the store was made with outlives a change of settings.
+        // The members in the store take precedence over the settings.
         let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
@@ -284,8 +284,8 @@ impl<R: Rules> Pbft<R> {
         low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
     }
 
-    /// Whether what is said of this number is kept: it may be used now, or once the next checkpoint is stable here, which
-    /// others may know already.
+    /// Whether messages for this number are kept: it is in the window, or will be after the next checkpoint, which
+    /// peers may already know to be stable.
     fn keeps(&self, sequence: Sequence) -> bool {
         let interval = u64::from(self.config.settings.checkpoint_interval);
         self.low() < sequence && sequence.0 - self.low().0 <= self.window() + interval && sequence < Sequence::MAX
@@ -306,7 +306,7 @@ impl<R: Rules> Pbft<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// What every step ends with. For an immediate executor more may follow from that.
+    /// Ends every step. With an immediate executor, it repeats while completed work allows more.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {

@@ -23,24 +23,24 @@ use crate::replica::{Batch, Bundle, Certificate};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term, Wall};
 
-/// How far pre-prepares are accepted without a gap in the present view.
+/// The gapless prefix of accepted pre-prepares in the current view.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Order {
-    /// The last of them.
+    /// Its last sequence number.
     pub(super) through: Sequence,
     /// Log time after it; `None` before the first.
     pub(super) time: Option<Wall>,
 }
 
 impl Order {
-    /// Another view: what was accepted in an older one does not count.
+    /// Resets for a new view, in which older pre-prepares do not count.
     pub(super) fn start_over(&mut self) {
         *self = Self::default();
     }
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Accepts what has its turn, and proposes what waits.
+    /// Accepts buffered pre-prepares in order, then proposes pending requests.
     pub(super) fn order_ready(&mut self, now: Now, out: &mut Effects) {
         if self.order.through < self.executed {
             self.order = Order { through: self.executed, time: self.kernel.log_time };
@@ -65,7 +65,7 @@ impl<R: Rules> Pbft<R> {
         self.propose_ready(now, out);
     }
 
-    /// The primary orders what waits, as far as the pipeline and the window let it (§4.2).
+    /// The primary proposes pending requests while the pipeline and the window allow it (§4.2).
     fn propose_ready(&mut self, now: Now, out: &mut Effects) {
         if !self.leads() || self.is_over() {
             return;
@@ -86,8 +86,8 @@ impl<R: Rules> Pbft<R> {
         flying < u64::from(self.config.settings.pipeline) && self.is_in_window(next) && free
     }
 
-    /// Gives a batch of these bundles the next sequence number. Its own pre-prepare is durable before it leaves: a
-    /// primary that forgot it would give the number to another batch.
+    /// Gives a batch of these bundles the next sequence number. The pre-prepare is durable before it is sent: a primary
+    /// that forgot it would give the number to another batch.
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let Some(signer) = self.kernel.signer.clone() else { return };
         let tolerance = &self.config.settings.tolerance;
@@ -112,7 +112,7 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, Ignored::OldView, out);
         }
         if view > self.view || !self.is_in_window(sequence) {
-            // Who says so is ahead, or lies; asking around shows which.
+            // The sender is ahead, or lies. Polling the peers shows which.
             self.timers.hurry(now);
         }
         if !self.keeps(sequence) || view > Term::MAX {
@@ -156,8 +156,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether a primary may have made the batch, as far as it shows by itself. Values of a new view come from an older
-    /// one, and may be null.
+    /// Whether an honest primary could have made the batch, judged by the message alone. The values of a new view come
+    /// from an older view, and may be null.
     fn may_be_proposed(&self, pre_prepare: &PrePrepare) -> bool {
         let (batch, settings) = (pre_prepare.value.batch(), &self.config.settings);
         let fits = batch.bundles().len() <= 1
@@ -166,7 +166,7 @@ impl<R: Rules> Pbft<R> {
         pre_prepare.value.origin() <= pre_prepare.view && batch.is_well_formed() && fits
     }
 
-    /// Judges a pre-prepare whose turn it is. Returns whether it was accepted.
+    /// Validates the next pre-prepare in order. Returns whether it was accepted.
     fn consider(&mut self, now: Now, pre_prepare: &PrePrepare, out: &mut Effects) -> bool {
         let PrePrepare { view, sequence, value, .. } = pre_prepare;
         let refusal = match value.batch().log_time() {
@@ -187,7 +187,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether a stamp is believed that follows what is accepted. The first of all has nothing to follow.
+    /// Whether a stamp is valid after the accepted batches. The very first stamp is checked against the clock alone.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
         let tolerance = &self.config.settings.tolerance;
         match self.order.time {
@@ -205,8 +205,8 @@ impl<R: Rules> Pbft<R> {
         self.accept_body(subject, Arc::clone(&pre_prepare.value), out);
     }
 
-    /// The body of what is accepted is here. A backup says so to all, once it is durable: one that forgot what it has
-    /// said could say something else after a restart.
+    /// Stores the body of an accepted pre-prepare. A backup broadcasts its prepare once that is durable; otherwise it
+    /// could prepare another value after a restart.
     pub(super) fn accept_body(&mut self, subject: Subject, value: Arc<Value>, out: &mut Effects) {
         let Subject { view, sequence, hash } = subject;
         let Some(signer) = self.kernel.signer.clone() else { return };
@@ -230,7 +230,7 @@ impl<R: Rules> Pbft<R> {
         self.advance(sequence, out);
     }
 
-    /// What this replica has said before it was restarted, as far as it still counts. One statement has one signature.
+    /// Restores this replica's votes after a restart by signing them again. Signatures are deterministic.
     pub(super) fn recall_votes(&mut self, sequence: Sequence) {
         let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
         let (voters, backs) = (self.quorum.voters().len(), self.primary() != Some(self.kernel.id));
@@ -251,7 +251,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Says that a value is prepared here.
+    /// Broadcasts this replica's commit for a prepared value.
     fn commit(&mut self, subject: Subject, out: &mut Effects) {
         let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
         let Some(signer) = &self.kernel.signer else { return };
@@ -317,7 +317,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Looks whether a value is prepared, and committed.
+    /// Checks whether the value has become prepared or committed.
     pub(super) fn advance(&mut self, sequence: Sequence, out: &mut Effects) {
         if let Some(prepared) = self.newly_prepared(sequence) {
             let subject = prepared.subject;

@@ -1,4 +1,4 @@
-//! What does a replica of PBFT write besides its log? Shared with others: [`crate::replica::persist`].
+//! The hard state in a PBFT replica's writes. [`crate::replica::persist`] has the shared part.
 //!
 //! A message that makes a promise waits for the replica's newest write, which ensures that the promise is durable.
 
@@ -12,17 +12,17 @@ use crate::types::Sequence;
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// View, and whether it is changing: each write says them anew.
+    /// Forces a write. Every write holds the view and whether it is changing.
     pub(super) fn view_changed(&mut self) {
         self.hard();
     }
 
-    /// How the view began.
+    /// Writes the new-view message that started the view.
     pub(super) fn began(&mut self, new_view: Arc<NewView>) {
         self.hard().new_view = Some(new_view);
     }
 
-    /// A newer checkpoint is stable.
+    /// Writes a newer stable checkpoint.
     pub(super) fn stable(&mut self, stable: Arc<StableCheckpoint>) {
         let hard = self.hard();
         let low = stable.checkpoint.sequence;
@@ -30,7 +30,7 @@ impl Persist {
         hard.stable = Some(stable);
     }
 
-    /// Something has changed at a sequence number.
+    /// This step's changes to the slot at a sequence number.
     pub(super) fn slot(&mut self, at: Sequence) -> &mut HardSlot {
         let slots = &mut self.hard().slots;
         let place = match slots.binary_search_by_key(&at, |(sequence, _)| *sequence) {

@@ -15,7 +15,7 @@ use crate::storage::DiskImage;
 use crate::types::LogIndex;
 
 impl<R: Rules> Pbft<R> {
-    /// Takes up what the store holds of slots, votes and checkpoints.
+    /// Restores slots, votes and checkpoints from the store.
     pub(super) fn recall(&mut self, image: &DiskImage<HardState>) {
         let HardState { slots, stable, executed, .. } = &image.hard;
         let low = self.low();
@@ -25,7 +25,7 @@ impl<R: Rules> Pbft<R> {
             let snapshot = Arc::clone(snapshot);
             self.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
         } else if let Some(stable) = stable.as_ref().filter(|stable| stable.checkpoint.sequence <= *executed) {
-            // Its state is made again once the log is applied up to there.
+            // The replica takes the snapshot again once it has applied the log up to the checkpoint.
             let (last, hash) = (stable.checkpoint.index, stable.checkpoint.snapshot);
             self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash }, None);
         }

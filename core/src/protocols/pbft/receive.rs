@@ -13,8 +13,8 @@ use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Term};
 
 impl<R: Rules> Pbft<R> {
-    /// Clients' requests (§4.1). A backup that gets one passes it on: its client has not heard from the primary. It takes
-    /// no copy of what it is about to answer: no primary orders that again, and an honest one would lose its view for it.
+    /// Handles client requests (§4.1). A backup relays them, because their client has not heard from the primary. It
+    /// drops those that it is about to answer: no primary orders them again, so an honest one would lose its view.
     pub(super) fn on_requests(&mut self, now: Now, mut bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         if !self.leads() {
             bundles.retain(|bundle| !self.is_being_answered(&bundle.hash()));
@@ -29,7 +29,7 @@ impl<R: Rules> Pbft<R> {
         self.relay(new.into_iter().filter(waits).collect(), false, out);
     }
 
-    /// Requests that a peer passes on.
+    /// Handles requests that a peer relays.
     fn on_relayed(&mut self, now: Now, Relayed { bundles, anew }: Relayed) {
         for bundle in bundles {
             if anew {
@@ -69,9 +69,9 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether a message is of no use, and never will be: its signatures need no look. What makes it so stays true
-    /// until it is handed in: views, checkpoints and what is executed only rise. An executor hands in nothing after a
-    /// restart that was looked at before it.
+    /// Whether a message is obsolete, so its signatures need no verification. It stays obsolete until it is delivered,
+    /// because views, checkpoints and execution only advance. An executor never delivers a message that it checked
+    /// before a restart.
     pub(super) fn is_moot(&self, message: &Message) -> bool {
         let is_over = |sequence: Sequence| !(self.low() < sequence && sequence < Sequence::MAX);
         let left = |view: Term| view < self.view || (view == self.view && !self.changing);

@@ -1,4 +1,4 @@
-//! Which guards of PBFT can the laboratory switch off?
+//! The rules of PBFT that the laboratory can switch off.
 
 crate::rules::rules! {
     /// Prepared, committed, stable and a new view need ⌊(n+f)/2⌋ + 1 replicas (PBFT §4.2–§4.4).

@@ -13,11 +13,11 @@ use super::{Subject, Value};
 use crate::crypto::{Hash256, Signature};
 use crate::types::{Sequence, Term};
 
-/// Votes of one kind for one sequence number, by the voters' places.
+/// Votes of one kind for one sequence number, indexed like the voters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Votes(Vec<Option<SlotVote>>);
 
-/// What one voter says.
+/// One voter's vote.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SlotVote {
     pub(super) view: Term,
@@ -39,7 +39,7 @@ impl Votes {
         true
     }
 
-    /// The places of those who say something in this view, with what they say.
+    /// The votes in this view, each with its voter's index.
     pub(super) fn in_view(&self, view: Term) -> impl Iterator<Item = (usize, &SlotVote)> {
         let said = self.0.iter().enumerate().filter_map(|(place, said)| Some((place, said.as_ref()?)));
         said.filter(move |(_, said)| said.view == view)
@@ -50,7 +50,7 @@ impl Votes {
         self.0.is_empty()
     }
 
-    /// What this voter has said.
+    /// The vote of the voter at this index.
     pub(super) fn of(&self, place: usize) -> Option<&SlotVote> {
         self.0.get(place)?.as_ref()
     }
@@ -59,21 +59,21 @@ impl Votes {
 /// One sequence number.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slot {
-    /// What is durable, or on its way there.
+    /// The part that is durable or being written.
     pub(super) hard: HardSlot,
-    /// A pre-prepare whose turn has not come: its view, its window, or a number before it is missing.
+    /// A buffered pre-prepare that waits for its view, its window or an earlier number.
     pub(super) early: Option<Box<PrePrepare>>,
     pub(super) prepares: Votes,
     pub(super) commits: Votes,
 }
 
 impl Slot {
-    /// What it has accepted in this view.
+    /// The pre-prepare accepted in this view.
     pub(super) fn accepted_in(&self, view: Term) -> Option<Subject> {
         self.hard.accepted.map(|(subject, _)| subject).filter(|subject| subject.view == view)
     }
 
-    /// Its value in this view, where it has accepted one and its body is here, or is committed.
+    /// The committed value, or else the one accepted in this view, if the replica has its body.
     pub(super) fn settled_in(&self, view: Term) -> Option<&Arc<Value>> {
         let decided = self.hard.decided.as_ref().map(|decided| decided.subject.hash);
         let hash = decided.or_else(|| self.accepted_in(view).map(|subject| subject.hash))?;
@@ -85,13 +85,13 @@ impl Slot {
         self.hard.prepared.as_ref().is_some_and(|prepared| prepared.subject.view == view)
     }
 
-    /// The value that is committed, where it is and its body is here.
+    /// The committed value, if the replica has its body.
     pub(super) fn decided(&self) -> Option<&Arc<Value>> {
         self.hard.value(self.hard.decided.as_ref()?.subject.hash)
     }
 
-    /// Keeps a pre-prepare whose turn has not come. That of the present view counts, or else that of the next one: a
-    /// node that will be primary later cannot displace it.
+    /// Buffers an early pre-prepare. The lowest view from the current one on wins, so a later primary cannot displace
+    /// it.
     pub(super) fn keep_early(&mut self, pre_prepare: PrePrepare, present: Term) {
         let counts_less = |early: &PrePrepare| early.view < present || early.view > pre_prepare.view;
         if self.early.as_deref().is_none_or(counts_less) {
@@ -99,12 +99,12 @@ impl Slot {
         }
     }
 
-    /// Forgets what was said here, so that something else can be said in the same view; for the laboratory alone.
+    /// Forgets the votes, so that the replica can vote for another value in this view. Only the laboratory uses this.
     pub(super) fn forget(&mut self) {
         (self.prepares, self.commits, self.hard.prepared) = (Votes::default(), Votes::default(), None);
     }
 
-    /// Whether anything is known of it.
+    /// Whether nothing is known about this sequence number.
     pub(super) fn is_blank(&self) -> bool {
         let HardSlot { accepted, decided, .. } = &self.hard;
         let silent = self.prepares.is_empty() && self.commits.is_empty();
@@ -130,19 +130,18 @@ impl Slots {
         usize::try_from(sequence.0.checked_sub(self.first.0)?).ok()
     }
 
-    /// The slot, where anything is known of it.
+    /// The slot, if it exists.
     pub(super) fn get(&self, sequence: Sequence) -> Option<&Slot> {
         self.row.get(self.place(sequence)?)
     }
 
-    /// The same, to be changed.
+    /// Like `get`, but mutable.
     pub(super) fn get_mut(&mut self, sequence: Sequence) -> Option<&mut Slot> {
         let place = self.place(sequence)?;
         self.row.get_mut(place)
     }
 
-    /// The slot, made where it is not there; the caller has looked that it lies in the window. `None` for one before
-    /// the row.
+    /// The slot, created if missing. The caller has checked that it lies in the window. `None` before the first slot.
     pub(super) fn at(&mut self, sequence: Sequence) -> Option<&mut Slot> {
         let place = self.place(sequence)?;
         if place >= self.row.len() {
@@ -151,7 +150,7 @@ impl Slots {
         self.row.get_mut(place)
     }
 
-    /// All up to this one go.
+    /// Drops the slots up to and including `sequence`.
     pub(super) fn drop_through(&mut self, sequence: Sequence) {
         if sequence < self.first {
             return;
@@ -161,20 +160,20 @@ impl Slots {
         self.first = sequence.next();
     }
 
-    /// Those after this one, in order.
+    /// The slots after `sequence`, in order.
     pub(super) fn after_mut(&mut self, sequence: Sequence) -> impl Iterator<Item = (Sequence, &mut Slot)> {
         let first = self.first.0;
         (first..).map(Sequence).zip(self.row.iter_mut()).filter(move |(at, _)| *at > sequence)
     }
 
-    /// Those after this one, in order.
+    /// The slots after `sequence`, in order.
     pub(super) fn following(&self, sequence: Sequence) -> impl Iterator<Item = (Sequence, &Slot)> {
         let skip = sequence.next().0.saturating_sub(self.first.0);
         let skip = usize::try_from(skip).unwrap_or(usize::MAX).min(self.row.len());
         (self.first.0 + skip as u64..).map(Sequence).zip(self.row.range(skip..))
     }
 
-    /// How many there are.
+    /// The number of slots.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.row.len()

@@ -41,7 +41,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// A node that begins an epoch without its state fetches that: it knows the proof, and who has signed it.
+    /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
     fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.config.root().cloned() else { return };
         let lacks = self.held && self.stable.as_ref() == Some(&root.stable);
@@ -50,12 +50,12 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether it may have the state that this epoch begins with, although it may have no vote any more.
+    /// Whether `node` signed the epoch's root. It may serve that state even if it no longer votes.
     pub(super) fn is_source(&self, node: NodeId) -> bool {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
-    /// Begins to fetch a state, where none newer is on its way.
+    /// Starts a transfer, unless this snapshot or a newer one is already being fetched.
     fn begin_transfer(&mut self, from: NodeId, proof: &Arc<StableCheckpoint>, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = proof.checkpoint;
         if self.snapshots.fetching() >= Some(sequence) {

@@ -12,7 +12,7 @@ use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Sequence, Term};
 
-/// What a replica does.
+/// A replica's current activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Phase {
     /// It takes part in its view.
@@ -29,9 +29,9 @@ pub enum Phase {
 pub struct SlotStatus {
     /// The sequence number.
     pub sequence: Sequence,
-    /// What is accepted in this view, or committed.
+    /// The hash of the value that is accepted in this view, or committed.
     pub hash: Option<Hash256>,
-    /// How many requests it holds, where its body is here.
+    /// The number of requests, if the replica has the body.
     pub requests: Option<u64>,
     /// The replicas that have sent a prepare, and the primary.
     pub prepares: Vec<NodeId>,
@@ -50,7 +50,7 @@ pub struct SlotStatus {
 pub struct Replica {
     /// Its view.
     pub view: Term,
-    /// What it does.
+    /// Its current activity.
     pub phase: Phase,
     /// The primary of that view.
     pub primary: Option<NodeId>,
@@ -58,11 +58,11 @@ pub struct Replica {
     pub stable: Sequence,
     /// The last sequence number that it has executed.
     pub executed: Sequence,
-    /// Requests that wait.
+    /// The number of pending requests.
     pub waiting: u64,
-    /// Who has asked for the view that it waits for.
+    /// The replicas that have asked for the view that it waits for.
     pub view_changes: Vec<NodeId>,
-    /// What follows the stable checkpoint.
+    /// The slots after the stable checkpoint.
     pub slots: Vec<SlotStatus>,
     /// The convictions that the replica has applied.
     #[serde(default)]
@@ -104,7 +104,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// What lanes show.
+    /// The status that the lanes show.
     #[must_use]
     pub fn replica(&self) -> Replica {
         let changes = self.view_changes.of(self.view).map(|change| change.replica);

@@ -47,7 +47,7 @@ impl<R: Rules> Pbft<R> {
         self.timers.request.and(self.timers.awaited)
     }
 
-    /// Sets the timers as the step has left things.
+    /// Updates the timers at the end of a step.
     pub(super) fn tend_timers(&mut self, now: Now, out: &mut Effects) {
         let received = self.snapshots.received();
         let progress = (self.view, self.changing, self.executed, received);
@@ -56,7 +56,7 @@ impl<R: Rules> Pbft<R> {
         if !self.changing {
             self.tend_request_timer(now, has_executed, out);
         }
-        // That others are served is no progress for the request that it waits for: this one may have to be ordered anew.
+        // Executing other requests is no progress for the awaited one, which may have to be ordered again.
         let still_waits = awaited.is_some() && self.awaited() == awaited;
         let executed = if still_waits { self.progress.2 } else { progress.2 };
         let has_moved = (progress.0, progress.1, executed, progress.3) != self.progress;
@@ -70,7 +70,7 @@ impl<R: Rules> Pbft<R> {
     fn tend_request_timer(&mut self, now: Now, has_executed: bool, out: &mut Effects) {
         let oldest = self.kernel.pool.waiting().next().filter(|_| !self.is_over()).map(|bundle| bundle.hash());
         let running = self.awaited();
-        // Were any execution enough, a primary could leave one client's requests out for ever.
+        // If any execution reset the timer, a primary could starve one client forever.
         let any_execution = has_executed && !self.config.rules.on(Rule::PbftTimerOfOneRequest);
         match oldest {
             Some(oldest) if running == Some(oldest) && !any_execution => {}
@@ -89,7 +89,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether the primary should let log time pass now: something expires, or its clock is a whole jump ahead.
+    /// The primary proposes a tick if something expires, or if its clock is a whole jump ahead of log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let calm = self.order.through == self.executed && self.kernel.pool.is_empty() && self.may_propose();
         if calm && self.leads() && self.tick_due_at().is_some_and(|due| due <= now.wall) {

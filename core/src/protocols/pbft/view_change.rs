@@ -17,7 +17,7 @@ use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
 
-/// View changes by the voters' places, the newest of each.
+/// Each voter's newest view change, indexed like the voters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ViewChanges(Vec<Option<Arc<ViewChange>>>);
 
@@ -34,7 +34,7 @@ impl ViewChanges {
         true
     }
 
-    /// Takes up this replica's own after a restart.
+    /// Restores this replica's own view change after a restart.
     pub(super) fn put(&mut self, place: Option<usize>, voters: usize, change: Arc<ViewChange>) {
         if let Some(place) = place {
             self.take(place, voters, change);
@@ -50,12 +50,12 @@ impl ViewChanges {
         self.iter().count()
     }
 
-    /// Those for this view.
+    /// The view changes for this view.
     pub(super) fn of(&self, view: Term) -> impl Iterator<Item = &Arc<ViewChange>> {
         self.iter().filter(move |change| change.view == view)
     }
 
-    /// This replica's, for this view.
+    /// The view change of `replica` for this view.
     pub(super) fn by(&self, replica: NodeId, view: Term) -> Option<&Arc<ViewChange>> {
         self.of(view).find(|change| change.replica == replica)
     }
@@ -83,7 +83,7 @@ impl<R: Rules> Pbft<R> {
         self.count_view_change(now, change, out);
     }
 
-    /// What this replica knows, under its signature.
+    /// Builds and signs this replica's view change.
     pub(super) fn own_view_change(&self) -> Option<Arc<ViewChange>> {
         let signer = self.kernel.signer.as_ref()?;
         let kept = self.on(Rule::PbftViewChangeKeepsPrepared);
@@ -110,7 +110,7 @@ impl<R: Rules> Pbft<R> {
         self.join_others(now, out);
     }
 
-    /// Takes a view change; a quorum of them lets the timer of the new view run (§4.5.2), and its primary begin.
+    /// Counts a view change. A quorum starts the new view's timer (§4.5.2), and lets its primary start the view.
     fn count_view_change(&mut self, now: Now, change: Arc<ViewChange>, out: &mut Effects) {
         let (from, view) = (change.replica, change.view);
         let Some(place) = self.place_of(from) else { return };
@@ -120,8 +120,8 @@ impl<R: Rules> Pbft<R> {
         let count = self.quorum.distinct(self.view_changes.of(self.view).map(|change| change.replica));
         let needed = self.quorum.needed();
         out.note(|| Event::ViewChangeCounted { view, from, count, needed }.into());
-        // A node that asks for a later view has asked for this one, or does not want it any more: the timer runs for
-        // them too, or replicas that are one view apart would wait for each other for ever.
+        // View changes for later views also count for the timer, because their senders have asked for this view or
+        // passed it. Otherwise replicas that are one view apart would wait for each other forever.
         let at_least = self.view_changes.iter().filter(|change| change.view >= self.view);
         let patient = self.quorum.is_quorum(at_least.map(|change| change.replica));
         if self.changing && patient && self.timers.request.is_none() {
@@ -132,8 +132,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// f+1 others have left for views above one's own: at least one of them is honest, so the replica leaves for the
-    /// lowest of these views even where its own timer has not run out (§4.5.2).
+    /// Joins f+1 replicas that have left for higher views, even before this replica's timer expires. At least one of
+    /// them is honest. The replica asks for the lowest of their views (§4.5.2).
     fn join_others(&mut self, now: Now, out: &mut Effects) {
         if !self.on(Rule::PbftJoinViewChange) {
             return;
@@ -147,7 +147,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The new primary has a quorum of view changes (§4.4).
+    /// Builds and broadcasts the new view from a quorum of view changes (§4.4).
     fn make_new_view(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.kernel.signer.clone() else { return };
         let own = self.view_changes.by(self.kernel.id, self.view).cloned();
@@ -183,8 +183,8 @@ impl<R: Rules> Pbft<R> {
         follows(view_changes, self.null.hash(), self.on(Rule::PbftNullRequests))
     }
 
-    /// A new view is accepted where it follows from its view changes (§4.4); a primary that could leave out what may be
-    /// committed elsewhere would have something else committed in its place.
+    /// Accepts a new view only if it follows from its view changes (§4.4). Otherwise a primary could omit a value that
+    /// is committed elsewhere, and commit another in its place.
     pub(super) fn on_new_view(&mut self, now: Now, from: NodeId, new_view: &Arc<NewView>, out: &mut Effects) {
         let view = new_view.view;
         if view < self.view || (view == self.view && !self.changing) {
@@ -223,7 +223,7 @@ impl<R: Rules> Pbft<R> {
             && view_changes.iter().all(fits)
     }
 
-    /// Takes part in a view from here on, beginning with what it orders again.
+    /// Enters a view and accepts the values that it proposes again.
     fn enter_view(&mut self, now: Now, new_view: &Arc<NewView>, follows: &NewViewPlan, out: &mut Effects) {
         let Some(primary) = self.quorum.in_turn(new_view.view) else { return };
         (self.view, self.changing) = (new_view.view, false);
@@ -250,8 +250,8 @@ impl<R: Rules> Pbft<R> {
         self.ask_for_values(missing, holders, out);
     }
 
-    /// Accepts what a new view orders again. Returns false where its body is missing: the replica says nothing of it
-    /// before it has it.
+    /// Accepts a pre-prepare of a new view. Returns false if the body is missing; the replica does not vote until it
+    /// has it.
     fn assign(&mut self, subject: Subject, signature: Signature, out: &mut Effects) -> bool {
         let Subject { sequence, hash, .. } = subject;
         if sequence <= self.low() || !self.is_in_window(sequence) {

@@ -1,4 +1,4 @@
-//! How does an operator change who votes?
+//! Membership changes, which the operator requests.
 //!
 //! The [`OPERATOR`] is a client and signs a request with its own key; a replica's signature is never enough. The
 //! request names the nodes that gain or lose a vote. It also names its epoch, so a late copy has no effect. Replicas
@@ -18,20 +18,20 @@ use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
-/// What the payload begins with: no session's payload does.
+/// The payload's prefix. No session payload starts with it.
 const MARK: [u8; 8] = *b"members\0";
 
-/// What an operator asks for.
+/// The operator's request for a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The epoch that it is meant for.
     pub epoch: u64,
-    /// Who gets a vote, and who loses it.
+    /// The nodes that gain or lose a vote.
     #[serde(with = "ordered")]
     pub change: MembershipChange,
 }
 
-/// A change as it is signed and ordered. Its bytes never change: replicas of all versions must find the same in them.
+/// The signed encoding of a change. It must never change: replicas of all versions must decode it alike.
 mod ordered {
     use serde::{Deserialize, Deserializer, Serialize as _, Serializer};
 
@@ -39,7 +39,7 @@ mod ordered {
 
     pub(super) fn serialize<S: Serializer>(change: &MembershipChange, serializer: S) -> Result<S::Ok, S::Error> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
-        // Who is to become a learner is refused like one that joins as a learner.
+        // A demotion is encoded as adding a learner, so replicas refuse both alike.
         let add = [&add[..], demote].concat();
         (add, promote, remove, observe, edge).serialize(serializer)
     }
@@ -73,7 +73,7 @@ impl Request {
         InvalidChange::OtherEpoch { meant: self.epoch, now }
     }
 
-    /// The change in a bundle; `None` where that is something else.
+    /// The change in a bundle, if the bundle is one.
     #[must_use]
     pub fn in_bundle(bundle: &Bundle) -> Option<Self> {
         let [proposal] = bundle.proposals() else { return None };
@@ -88,7 +88,7 @@ pub fn is_marked(payload: &[u8]) -> bool {
     payload.starts_with(&MARK)
 }
 
-/// Whether a bundle asks for a change in a name other than the operator's: replicas drop it.
+/// Whether a client other than the operator requests a change. Replicas drop such a bundle.
 #[must_use]
 pub fn is_usurped(bundle: &Bundle) -> bool {
     bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
@@ -103,27 +103,27 @@ pub fn asks(bundle: &Bundle) -> bool {
 /// Why a change is invalid for these voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidChange {
-    /// It was meant for another epoch, most often for one that has ended by another change.
+    /// The request names another epoch, usually one that another change has ended.
     #[error("it was meant for epoch {meant}, and this is epoch {now}")]
     OtherEpoch {
-        /// Its epoch.
+        /// The request's epoch.
         meant: u64,
-        /// The present one.
+        /// The current epoch.
         now: u64,
     },
     /// It names learners, observers or edges.
     #[error("only voters change here: name who gets a vote (promote) and who loses it (remove)")]
     VotersOnly,
-    /// It has a vote already.
+    /// The node to promote is already a voter.
     #[error("{0} votes already")]
     IsVoter(NodeId),
-    /// It has no vote to lose.
+    /// The node to remove is not a voter.
     #[error("{0} has no vote")]
     IsNoVoter(NodeId),
     /// A cluster needs a voter.
     #[error("no voter would be left")]
     NobodyVotes,
-    /// The bound on members.
+    /// The change exceeds the limit on members.
     #[error("a cluster has at most {MAX_MEMBERS} voters")]
     TooMany,
     /// An empty change.
@@ -134,7 +134,7 @@ pub enum InvalidChange {
     LastEpoch,
 }
 
-/// Who votes after a change.
+/// The members after a change.
 ///
 /// # Errors
 /// The first reason for which it is invalid.

@@ -1,4 +1,4 @@
-//! How does an epoch end, and the next one begin?
+//! The transition from one epoch to the next.
 //!
 //! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
 //! vote. A quorum of matching votes forms the proof. A replica that has the state continues at once. A replica that
@@ -21,7 +21,7 @@ use crate::storage::Write;
 use crate::types::{NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
-    /// Does what the end of this epoch asks for, where it has ended, here or for others.
+    /// Advances the transition if the epoch has ended, here or at a quorum.
     pub(super) fn look_for_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.instance.ended().is_some() && self.next.is_none() {
             self.send_vote(now, out);
@@ -32,7 +32,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// The epoch has ended here, with this state.
+    /// Signs and broadcasts the final state, once.
     fn send_vote(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
         if self.votes.get(place).is_none_or(Option::is_some) {
@@ -47,7 +47,7 @@ impl<P: Instance> Epochs<P> {
         self.send_vote_again(out);
     }
 
-    /// Tells the other voters.
+    /// Sends this replica's vote to the other voters.
     pub(super) fn send_vote_again(&self, out: &mut EffectsOf<P>) {
         let Some(vote) = self.place_of(self.id).and_then(|place| *self.votes.get(place)?) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
@@ -70,7 +70,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// A quorum says the same of the end: that is the proof.
+    /// Builds the proof once a quorum has signed the same final state.
     fn count_votes(&mut self, now: Now) {
         let Some(members) = self.instance.ended().map(|(_, members)| members.clone()) else { return };
         let named = Checkpoint::membership_hash(&members);
@@ -91,7 +91,7 @@ impl<P: Instance> Epochs<P> {
         self.next = Some((Arc::new(proof), now.mono + self.setting.pause));
     }
 
-    /// The proof is there: goes on with the state, or without it once that has taken too long.
+    /// Starts the proven epoch with the final state, or without it after a timeout.
     fn go_on(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let Some((proof, until)) = self.next.clone() else { return };
         let state = self.instance.final_state();
@@ -105,8 +105,8 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Begins the epoch to which these proofs lead, which follow each other and this epoch: with the state at its
-    /// beginning, or without.
+    /// Starts the last epoch of this chain of proofs, which continues from the current epoch. `state` is its initial
+    /// state, if this replica has it.
     pub(super) fn begin(
         &mut self,
         now: Now,
@@ -138,8 +138,8 @@ impl<P: Instance> Epochs<P> {
         *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
         self.proofs.extend(proofs);
         let ticket = self.instance.issue(out.is_immediate());
-        // One write ends the epoch before. Its log ends where the state is, but where the laboratory has switched
-        // off that what is ordered behind the end is void.
+        // One write ends the old epoch. Its log extends beyond the state only if the laboratory has switched off the
+        // rule that voids batches after the end.
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());

@@ -9,22 +9,22 @@ use super::{hard, message};
 /// A message, classified by its envelope.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Sorted<M> {
-    /// Of the protocol itself: of epoch 0, or inside of a later one.
+    /// A bare protocol message: one of epoch 0, or the content of a later one.
     Own(M),
-    /// Of a later epoch than 0.
+    /// A message of an epoch after 0.
     Later(u64, M),
-    /// About epochs.
+    /// A message about epochs.
     Epoch(Box<message::Message>),
 }
 
 /// The borrowed form of `Sorted`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Seen<'a, M> {
-    /// Of the protocol itself.
+    /// A bare protocol message.
     Own(&'a M),
-    /// Of a later epoch than 0.
+    /// A message of an epoch after 0.
     Later(u64, &'a M),
-    /// About epochs.
+    /// A message about epochs.
     Epoch(&'a message::Message),
 }
 
@@ -36,23 +36,23 @@ pub trait Envelope: Sized {
     /// A message about epochs.
     fn about_epochs(message: message::Message) -> Self;
 
-    /// What a message is.
+    /// Classifies the message.
     fn sort(self) -> Sorted<Self>;
 
-    /// The same, to look at.
+    /// Like `sort`, but borrows the message.
     fn see(&self) -> Seen<'_, Self>;
 }
 
-/// A protocol's hard state, a part of which is about epochs.
+/// A protocol's hard state that includes the state of epochs.
 pub trait Kept {
-    /// That part.
+    /// The state of epochs.
     fn epoch(&self) -> &hard::HardState;
 
-    /// The same, to write.
+    /// The state of epochs, mutable.
     fn epoch_mut(&mut self) -> &mut hard::HardState;
 }
 
-/// Says which variant of a message is of a later epoch, beside `Epoch`; and that the hard state has a field `epoch`.
+/// Implements `Envelope` and `Kept` for a message with variants `$later` and `Epoch`, and a state with a field `epoch`.
 macro_rules! in_epochs {
     ($message:ident :: $later:ident, $hard:ident) => {
         impl $crate::replica::epoch::Envelope for $message {

@@ -7,64 +7,64 @@ use serde::{Deserialize, Serialize};
 use super::change::InvalidChange;
 use crate::types::{NodeId, Sequence};
 
-/// Something about epochs.
+/// An event about epochs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// A change of members is invalid where it is executed, or came after another one in its epoch: nothing changes.
+    /// A membership change has no effect: it is invalid at its position in the order, or follows another in its epoch.
     ChangeVoid {
-        /// Why.
+        /// The reason.
         reason: InvalidChange,
     },
-    /// A client other than the operator asks for a change of members: it is dropped.
+    /// The replica dropped a membership change from a client other than the operator.
     ChangeRefused,
     /// A change of members was executed: the epoch ends here.
     Ended {
-        /// Which epoch.
+        /// The epoch.
         epoch: u64,
-        /// Its last place.
+        /// Its last sequence number.
         sequence: Sequence,
-        /// Who votes from there on.
+        /// The voters of the next epoch.
         voters: Vec<NodeId>,
     },
-    /// The state at the end is made, and the replica has signed the proof to the next epoch.
+    /// The replica has taken the final snapshot and signed the proof of the next epoch.
     #[serde(rename = "LinkSigned")]
     ProofSigned {
         /// The epoch that begins.
         epoch: u64,
-        /// Behind this place.
+        /// It begins after this sequence number.
         sequence: Sequence,
     },
-    /// The replica goes on in a later epoch.
+    /// The replica has started a later epoch.
     Begun {
-        /// Which.
+        /// The epoch.
         epoch: u64,
-        /// Behind this place.
+        /// It begins after this sequence number.
         sequence: Sequence,
-        /// Who votes.
+        /// Its voters.
         voters: Vec<NodeId>,
-        /// Who had signed the proof.
+        /// The signers of the proof.
         by: Vec<NodeId>,
-        /// Whether it has the state; it fetches that otherwise.
+        /// Whether the replica has the state. Otherwise it fetches it.
         with_state: bool,
-        /// Whether it votes.
+        /// Whether the replica votes.
         votes: bool,
     },
-    /// Proofs came that lead nowhere: too few have signed, or they do not follow.
+    /// The replica rejected epoch proofs: they lack a quorum, or do not follow its epoch.
     #[serde(rename = "LinkRefused")]
     ProofRefused {
-        /// Who sent them.
+        /// The sender.
         from: NodeId,
     },
-    /// A message of a later epoch came: the replica asks for the proofs.
+    /// A message of a later epoch arrived. The replica asks for the proofs.
     Behind {
-        /// Whose.
+        /// The sender.
         from: NodeId,
-        /// Its epoch.
+        /// The sender's epoch.
         epoch: u64,
     },
-    /// A change of members was asked of a replica that orders no requests and passes none on.
+    /// A membership change reached a replica that neither orders nor forwards requests.
     ChangeUnheard {
-        /// Whether it has a vote, which it cannot use: its key or its store is gone.
+        /// Whether the replica is a voter that has lost its key or its store.
         votes: bool,
     },
 }

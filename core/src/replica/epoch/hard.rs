@@ -13,19 +13,19 @@ use super::proof::EpochProof;
 use crate::membership::Membership;
 use crate::types::Sequence;
 
-/// A part of the protocol's hard state; in a write, what has changed of it.
+/// The epoch part of a protocol's hard state. A write holds only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
-    /// The epoch; 0 in a write that says nothing of it.
+    /// The epoch. 0 in a write that does not change it.
     pub number: u64,
-    /// How it got there: all proofs of the past, in order; in a write, the new ones.
+    /// All epoch proofs, in order. A write holds only the new ones.
     #[serde(rename = "links")]
     pub proofs: Vec<Arc<EpochProof>>,
-    /// Where the epoch has ended, and who votes in the next one.
+    /// The last sequence number and the next members, if the epoch has ended.
     pub ended: Option<Box<(Sequence, Membership)>>,
 }
 
-/// A run in which voters stay has the digest that it had before they could change: what says nothing adds nothing.
+/// The default value adds nothing to the hash, so epochs do not affect the digest of a run with fixed voters.
 impl Hash for HardState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { number, proofs, ended } = self;

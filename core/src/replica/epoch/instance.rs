@@ -1,4 +1,4 @@
-//! What does [`Epochs`](super::Epochs) ask of a protocol whose voters stay the same within an instance?
+//! The interface between [`Epochs`](super::Epochs) and a protocol with fixed voters per instance.
 //!
 //! The protocol must start from an epoch's root, end at a membership change, and classify its messages and hard state.
 //! The message and hard-state types remain the protocol's own, so higher layers need not know about epochs.
@@ -17,12 +17,12 @@ use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Sequence, Span, Ticket};
 
-/// What epochs need to know of a cluster's settings.
+/// The cluster settings that epochs need.
 #[derive(Clone, Debug)]
 pub struct Setting {
     /// The signature domain of the first epoch.
     pub domain: Domain,
-    /// The replicas' keys, as far as they are here.
+    /// The signing keys that this process has.
     pub signers: Arc<dyn Signers>,
     /// A waiting replica repeats its request at this interval.
     pub pause: Span,
@@ -33,7 +33,7 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// The domain of an epoch: the number of the configuration, and of the instance.
+    /// The domain of an epoch. The epoch number is both its configuration and its instance.
     #[must_use]
     pub fn domain_of(&self, epoch: u64) -> Domain {
         Domain { configuration: epoch, instance: epoch, ..self.domain }
@@ -50,13 +50,13 @@ impl Setting {
 /// The instance ends at the first valid change ([`super::change::first`]). It executes nothing after that and signs no
 /// checkpoint there. It always snapshots the final state, with the new members.
 pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::Event>> {
-    /// What epochs need to know of its settings.
+    /// Extracts the settings that epochs need.
     fn setting(config: &Self::Config) -> Setting;
 
     /// Whether a rule is on.
     fn on(config: &Self::Config, rule: Rule) -> bool;
 
-    /// Who votes in the cluster's first epoch, where its store does not say.
+    /// The voters of the first epoch, if the store does not name them.
     fn first_voters(config: &Self::Config) -> &[NodeId];
 
     /// The settings for another epoch of the same cluster. The epoch number is the domain's configuration, and also its
@@ -78,10 +78,10 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     /// at once.
     fn issue(&mut self, is_done: bool) -> Ticket;
 
-    /// Where it has ended, and who votes from there on.
+    /// The last sequence number and the next members, if the instance has ended.
     fn ended(&self) -> Option<(Sequence, &Membership)>;
 
-    /// The state at which it has ended, once it is made.
+    /// The final state, once its snapshot is taken.
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)>;
 
     /// The pending requests that this replica does not know to be executed.
@@ -90,7 +90,7 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     /// The last entry of its log.
     fn last_index(&self) -> LogIndex;
 
-    /// The newest proven state that is here, and the hash of its bytes.
+    /// The newest stable snapshot of this replica, and the hash of its bytes.
     fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)>;
 
     /// A message of a later epoch.
@@ -113,9 +113,9 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
         message.see()
     }
 
-    /// Whether a message asks for a part of a snapshot.
+    /// The request for a snapshot chunk, if the message is one.
     fn as_fetch(message: &Self::Message) -> Option<&FetchChunk>;
 
-    /// A part of a snapshot, for one that asks this instance.
+    /// Wraps a snapshot chunk in a message of this instance.
     fn chunk(&self, chunk: Chunk) -> Self::Message;
 }

@@ -19,15 +19,15 @@ use crate::replica::FetchChunk;
 use crate::rules::Rule;
 use crate::types::{Mono, NodeId, Now, Span};
 
-/// The pause doubles with each time that something was said in vain, up to the time that idle replicas keep.
+/// The most doublings of the pause between unanswered announcements. The idle interval also caps the pause.
 const DOUBLINGS: u32 = 16;
 
-/// When each peer was last answered. Peers have keys, so they are not many.
+/// When each peer was last answered. Peers have keys, so there are few.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pace(Vec<(NodeId, Mono)>);
 
 impl Pace {
-    /// Whether this one may be answered now; then it was.
+    /// Whether this peer may be answered now. If so, records the answer.
     fn may(&mut self, node: NodeId, now: Now, pause: Span) -> bool {
         match self.0.iter_mut().find(|(known, _)| *known == node) {
             Some((_, last)) if now.mono - *last < pause => return false,
@@ -43,12 +43,12 @@ impl Pace {
     }
 }
 
-/// Whom a replica tells of its epoch, or of its end.
+/// Schedules the announcements of an epoch's start or end.
 #[derive(Clone, Debug)]
 pub(super) struct Announcer {
-    /// Voters that are not known to be in it.
+    /// Voters that are not known to have reached the epoch.
     unheard: Vec<NodeId>,
-    /// Whether the own vote for its end waits for others.
+    /// Whether this replica has voted for the epoch's end and waits for a quorum.
     has_vote: bool,
     at: Option<Mono>,
     times: u32,
@@ -69,7 +69,7 @@ impl Announcer {
         self.at
     }
 
-    /// This one is in the epoch, or further on.
+    /// Records that `node` has reached this epoch or a later one.
     pub(super) fn heard(&mut self, node: NodeId) {
         if !self.unheard.is_empty() {
             self.unheard.retain(|unheard| *unheard != node);
@@ -79,7 +79,7 @@ impl Announcer {
         }
     }
 
-    /// The own vote was said.
+    /// Records that this replica has sent its vote.
     pub(super) fn vote(&mut self, now: Now, setting: &Setting) {
         (self.has_vote, self.times) = (true, 0);
         self.at = Some(now.mono + setting.pause);
@@ -93,8 +93,8 @@ impl Announcer {
 }
 
 impl<P: Instance> Epochs<P> {
-    /// What has to be verified of a message about epochs. It depends on nothing that a step changes, but for proofs
-    /// that are known by then: those never count again.
+    /// Lists the signatures to verify in an epoch message. The list depends on the replica's state only in that it
+    /// skips known proofs, which are never used again.
     pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         match message {
             Message::EndVote(vote) => claims.push(vote.claim(&self.setting.domain_of(vote.epoch), from)),
@@ -117,7 +117,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Sends one that is in an older epoch the proofs from there.
+    /// Sends a peer in the older `epoch` the proofs that it lacks.
     pub(super) fn help(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
         if self.helped.may(to, now, Span(self.setting.pause.0 / 2)) {
             let first = usize::try_from(epoch).unwrap_or(usize::MAX);
@@ -126,14 +126,14 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Says where it is to one that seems to be further on.
+    /// Reports this replica's epoch to a peer that seems to be ahead.
     pub(super) fn ask(&mut self, now: Now, from: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
         if epoch <= MAX_EPOCH && self.say_here(now, from, out) {
             out.note(|| Event::Behind { from, epoch }.into());
         }
     }
 
-    /// Says where it is, unless it has just done so. Returns whether it did.
+    /// Reports this replica's epoch, unless it has just done so. Returns whether it did.
     fn say_here(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
         let may = self.asked.may(to, now, Span(self.setting.pause.0 / 2));
         if may {
@@ -171,7 +171,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Tells these of the epoch that has begun.
+    /// Sends these nodes the proof of the current epoch.
     pub(super) fn tell<'a>(&self, whom: impl Iterator<Item = &'a NodeId>, out: &mut EffectsOf<P>) {
         let Some(proof) = self.proofs.last() else { return };
         for to in crate::few::distinct(whom.copied()).into_iter().filter(|node| *node != self.id) {
@@ -179,7 +179,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Says again what a node has not heard yet, as far as is known.
+    /// Repeats this replica's vote, and the epoch proof for voters that may lack it.
     pub(super) fn tell_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.announcer.at.is_none_or(|at| at > now.mono) {
             return;
@@ -192,7 +192,7 @@ impl<P: Instance> Epochs<P> {
         self.announcer.later(now, &self.setting);
     }
 
-    /// A retired replica's answer to one that fetches the state.
+    /// Serves a snapshot chunk from a retired replica.
     pub(super) fn serve(&self, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
         let Some((hash, state)) = self.instance.newest_state() else { return };
         if let Some(chunk) = fetch.answer(hash, &state.data, self.setting.chunk_bytes) {

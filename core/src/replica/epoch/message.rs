@@ -1,4 +1,4 @@
-//! What do replicas say about epochs?
+//! Messages about epochs.
 //!
 //! Voters send each other votes for the end of an epoch, and send proofs to lagging peers. Any peer may forward a
 //! proof. A replica's report of its own epoch promises nothing and is unsigned.
@@ -15,10 +15,10 @@ pub const PROOFS: usize = 8;
 /// A message about epochs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// To the other voters: the epoch has ended here, with this state.
+    /// The sender's vote for the epoch's final state, to the other voters.
     #[serde(rename = "Word")]
     EndVote(Box<EndVote>),
-    /// Proofs one after another, for a node that is behind.
+    /// Consecutive proofs, for a lagging node.
     #[serde(rename = "Links")]
     Proofs(Vec<Arc<EpochProof>>),
     /// The sender's epoch. A peer that is ahead answers with the missing proofs.

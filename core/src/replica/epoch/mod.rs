@@ -69,25 +69,25 @@ pub const MAX_EPOCH: u64 = 1 << 16;
 #[derive(Clone, Debug)]
 pub struct Epochs<P: Instance> {
     id: NodeId,
-    /// As it was given, for the first epoch.
+    /// The settings of the first epoch.
     config: Arc<P::Config>,
     setting: Setting,
     format: Option<Arc<Format>>,
     incarnation: Incarnation,
     seed: u64,
-    /// How it got here, and who votes.
+    /// The proofs of all epochs so far, in order.
     proofs: Vec<Arc<EpochProof>>,
     members: Membership,
     quorum: Byzantine,
-    /// `None` where it has no vote, no key or no store.
+    /// `None` if the replica has no vote, no key or no store.
     signer: Option<Arc<dyn Signer>>,
     instance: P,
 
-    /// Votes for the end of this epoch, by the voters' places.
+    /// Votes for the end of this epoch, indexed like the voters.
     votes: Vec<Option<EndVote>>,
-    /// The proof to the next epoch, and until when this replica waits for its own state.
+    /// The proof of the next epoch, and the deadline for reaching its state without a transfer.
     next: Option<(Arc<EpochProof>, Mono)>,
-    /// Whom it tells of this epoch, and again.
+    /// Announces this epoch to peers, with retries.
     announcer: Announcer,
     helped: Pace,
     asked: Pace,
@@ -176,7 +176,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 }
 
-/// The same store's, where these are the members.
+/// The store's format with these members.
 fn format_of(format: Option<&Arc<Format>>, members: &Membership) -> Option<Arc<Format>> {
     format.map(|format| match format.members == *members {
         true => Arc::clone(format),
@@ -185,25 +185,25 @@ fn format_of(format: Option<&Arc<Format>>, members: &Membership) -> Option<Arc<F
 }
 
 impl<P: Instance> Epochs<P> {
-    /// The number of its epoch: how often the voters have changed.
+    /// The current epoch: the number of membership changes so far.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.proofs.len() as u64
     }
 
-    /// Who votes in it.
+    /// The members of the current epoch.
     #[must_use]
     pub fn members(&self) -> &Membership {
         &self.members
     }
 
-    /// The instance of its epoch.
+    /// The instance of the current epoch.
     #[must_use]
     pub fn instance(&self) -> &P {
         &self.instance
     }
 
-    /// How it got to its epoch: a proof for each, in order.
+    /// The proofs of all epochs so far, in order.
     #[must_use]
     pub fn proofs(&self) -> &[Arc<EpochProof>] {
         &self.proofs
@@ -228,7 +228,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// A message of some epoch.
+    /// Handles a protocol message of `epoch`.
     fn receive_in(&mut self, now: Now, from: NodeId, epoch: u64, message: P::Message, out: &mut EffectsOf<P>) {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => self.help(now, from, epoch, out),
@@ -243,7 +243,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Hands an input to the instance of this epoch, and sends what it says in its name.
+    /// Passes an input to the current instance, and tags the outgoing messages with the epoch.
     fn hand(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         let effects = out.as_slice().len();
         self.instance.step(now, input, out);

@@ -1,8 +1,8 @@
-//! What proves that an epoch has ended, and how the next begins?
+//! Epoch proofs, and the root from which an epoch starts.
 //!
 //! A quorum of the old voters signs the final state and the new voters. The statement has its own kind and the *next*
-//! epoch's domain, so it cannot be mistaken for a checkpoint. Proofs one after another, each verified with the voters
-//! of the one before, are an *epoch change proof* (LibraBFT): a node that knows the first members can follow it to the
+//! epoch's domain, so it cannot be mistaken for a checkpoint. Consecutive proofs, each verified with the voters of the
+//! one before, are an *epoch change proof* (LibraBFT): a node that knows the first members can follow it to the
 //! present.
 
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub fn statement(checkpoint: &Checkpoint, domain: &Domain) -> Statement {
 pub struct EndVote {
     /// The epoch that begins.
     pub epoch: u64,
-    /// With this state, which names the new members by hash.
+    /// Its initial state, which names the new members by hash.
     pub checkpoint: Checkpoint,
     /// The sender's signature.
     pub signature: Signature,
@@ -49,11 +49,11 @@ impl EndVote {
 pub struct EpochProof {
     /// The epoch that begins.
     pub epoch: u64,
-    /// With this state.
+    /// Its initial state.
     pub checkpoint: Checkpoint,
-    /// And these voters.
+    /// Its voters.
     pub members: Membership,
-    /// Signed by voters of the epoch before.
+    /// Signatures of the previous epoch's voters.
     pub certificate: Certificate,
 }
 
@@ -86,7 +86,7 @@ impl EpochProof {
         self.certificate.claims(|_| statement.clone(), claims);
     }
 
-    /// What the epoch begins with.
+    /// The epoch's initial state.
     #[must_use]
     pub fn root(&self) -> Arc<Root> {
         let stable = StableCheckpoint { checkpoint: self.checkpoint, certificate: Certificate::default() };

@@ -1,4 +1,4 @@
-//! Which guards of a change of epoch can the laboratory switch off?
+//! The rules of epoch changes that the laboratory can switch off.
 
 crate::rules::rules! {
     /// Only what the operator has signed changes who votes.

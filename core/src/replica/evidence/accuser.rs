@@ -1,4 +1,4 @@
-//! What does a replica do about evidence?
+//! Collects evidence, spreads it and submits it for ordering.
 //!
 //! A replica passes every verified statement to a [`Watch`], and accepts verified evidence from peers. It keeps one
 //! piece of evidence per culprit. It broadcasts that piece and asks the protocol to order it, and repeats both until
@@ -12,7 +12,7 @@
 //! and replicas verify those wherever they matter (view changes, commit proofs, stop statements). One honest replica
 //! with both attestations is enough, because it tells the others.
 //!
-//! Left out: what a decision changes (`machine`, and in the hybrid the switch).
+//! Left out: the effects of a conviction (`machine`, and in the hybrid the switch).
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::replica::Bundle;
 use crate::replica::signed::hotstuff::Header;
 use crate::types::{Mono, NodeId, Span};
 
-/// Attestations of each peer that a watch remembers: those of a whole pipeline, more than once.
+/// The attestations that a watch keeps per peer: several pipelines' worth.
 const REMEMBERED: usize = 256;
 
 /// A piece of evidence that is not decided yet.
@@ -33,19 +33,19 @@ const REMEMBERED: usize = 256;
 struct Held {
     evidence: Arc<Evidence>,
     conviction: Conviction,
-    /// Who passed it on; `None` where it was found here.
+    /// The peer that sent it; `None` if this replica found it.
     from: Option<NodeId>,
     request: Option<Arc<Bundle>>,
     is_noted: bool,
 }
 
-/// What a replica knows of lies.
+/// A replica's evidence and the known convictions.
 #[derive(Clone, Debug)]
 pub(crate) struct Accuser {
     is_on: bool,
     cluster: u64,
     me: NodeId,
-    /// A longer piece could not be asked for.
+    /// The size limit of a request, in bytes. Longer evidence cannot be submitted.
     longest: u32,
     pause: Span,
     watches: Vec<Watch>,
@@ -55,7 +55,7 @@ pub(crate) struct Accuser {
 }
 
 impl Accuser {
-    /// Listens to what is said in these domains, where it is on.
+    /// An accuser that watches these domains if `is_on`.
     pub(crate) fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: Span) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
         let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
@@ -64,25 +64,25 @@ impl Accuser {
         accuser
     }
 
-    /// From now on it listens in these domains, and forgets what was said in others.
+    /// Watches these domains from now on, and forgets all earlier attestations.
     pub(crate) fn listen_in(&mut self, domains: &[Domain]) {
         let watch = |domain: &Domain| Watch::new(*domain, REMEMBERED);
         self.watches = if self.is_on { domains.iter().map(watch).collect() } else { Vec::new() };
     }
 
-    /// Goes on with the evidence and the verdicts of the one before it.
+    /// Takes over the evidence and convictions of the previous instance.
     pub(crate) fn succeed(&mut self, before: &Self) {
         self.held.clone_from(&before.held);
         self.convicted.clone_from(&before.convicted);
         self.say_at = before.say_at;
     }
 
-    /// Whether it listens at all.
+    /// Whether evidence is collected.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on
     }
 
-    /// Takes the verified attestations that `said` hands out; `place` is that of their domain.
+    /// Checks the verified attestations that `said` yields. `place` is the index of their domain.
     pub(crate) fn listen(&mut self, place: usize, said: impl FnOnce(&mut dyn FnMut(NodeId, Signed))) {
         let Some(watch) = self.watches.get_mut(place) else { return };
         let mut found = Vec::new();
@@ -92,14 +92,14 @@ impl Accuser {
         }
     }
 
-    /// Takes a block that was proposed, before the votes for it.
+    /// Records a proposed block's header. Call it before the block's votes.
     pub(crate) fn show(&mut self, place: usize, hash: Hash256, header: Header) {
         if let Some(watch) = self.watches.get_mut(place) {
             watch.show_as(hash, header);
         }
     }
 
-    /// Whether evidence against this one is of no use: its signatures need no look. What is known stays known.
+    /// Whether this evidence is useless, so its signatures need no verification. Moot evidence stays moot.
     pub(crate) fn is_moot(&self, evidence: &Evidence) -> bool {
         let culprit = evidence.culprit();
         let is_held = || self.held.iter().any(|held| held.conviction.culprit == culprit);
@@ -137,7 +137,7 @@ impl Accuser {
         }
     }
 
-    /// What is to be said now, if anything: pieces for all peers, and requests for the protocol.
+    /// The evidence that is due for broadcast, each piece with the request that submits it.
     pub(crate) fn due<M, H, E: From<Event>>(
         &mut self,
         now: Mono,
@@ -165,24 +165,24 @@ impl Accuser {
         said
     }
 
-    /// Says it again at once.
+    /// Makes the pending evidence due at once.
     pub(crate) fn hurry(&mut self, now: Mono) {
         if !self.held.is_empty() {
             self.say_at = Some(now);
         }
     }
 
-    /// When it has to say something again.
+    /// The time of the next broadcast.
     pub(crate) fn deadline(&self) -> Option<Mono> {
         self.say_at
     }
 
-    /// Whom the evidence is against that is not decided yet, and in which instance it was said.
+    /// The convictions that the pending evidence would produce.
     pub(crate) fn open(&self) -> impl Iterator<Item = &Conviction> {
         self.held.iter().map(|held| &held.conviction)
     }
 
-    /// All that the cluster has decided, as the state machine says it. Returns what is new.
+    /// Records the state machine's list of convictions. Returns the new ones.
     pub(crate) fn decided<M, H, E: From<Event>>(
         &mut self,
         convictions: &[Conviction],
@@ -207,7 +207,7 @@ impl Accuser {
         self.convicted.iter().any(|known| known.culprit == node)
     }
 
-    /// Who was convicted, in the order of the log.
+    /// The convictions, in log order.
     pub(crate) fn convictions(&self) -> &[Conviction] {
         &self.convicted
     }

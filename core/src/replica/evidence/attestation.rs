@@ -27,28 +27,28 @@ pub enum Attestation {
     PrePrepare(Subject),
     /// §4.2: a backup has accepted it.
     Prepare(Subject),
-    /// §4.2: it is prepared at a replica.
+    /// §4.2: a replica has prepared it.
     Commit(Subject),
     /// §4.4: a replica leaves all views below this one.
     ViewChange(Box<ViewChangeSummary>),
-    /// §4.4: a primary begins a view, with all that this follows from.
+    /// §4.4: a primary starts a view, and cites the view changes that justify it.
     NewView(Box<NewViewSummary>),
-    /// The same by its hash.
+    /// A new view, by its hash.
     Began {
         /// The view.
         view: Term,
-        /// What it begins with, and what that follows from.
+        /// The hash of the view changes and the pre-prepares.
         content: Hash256,
     },
     /// `HotStuff` §5: a leader proposes a block.
     Proposal(BlockId),
     /// §5: a replica votes for it.
     Vote(BlockId),
-    /// The same vote, with what the block follows.
+    /// A vote with the block's header, which shows the parent's certificate.
     VoteFor(Box<Header>),
-    /// `DiemBFT` v4, "Pacemaker": a replica gives up a view.
+    /// `DiemBFT` v4, "Pacemaker": a replica times out in a view.
     Timeout {
-        /// Which.
+        /// The view.
         view: Term,
         /// The view of its highest certificate.
         high: Term,
@@ -57,23 +57,23 @@ pub enum Attestation {
     Acknowledged {
         /// The history.
         mark: Mark,
-        /// What the certificate is of.
+        /// The position that the certificate covers.
         named: Option<Mark>,
     },
-    /// A replica takes part in no term below this one any more, and shows its highest prepare certificate.
+    /// A replica leaves all terms below this one, and names its highest prepare certificate.
     VotedIn {
         /// The term.
         term: Term,
-        /// What the certificate is of.
+        /// The position that the certificate covers.
         prepared: Option<Mark>,
     },
-    /// A replica ends the two rounds, and says what it holds.
+    /// A replica stops the two rounds and reports its state.
     Stopped {
-        /// Who.
+        /// The signer.
         replica: NodeId,
-        /// The place of its stable checkpoint, and the chain hash there.
+        /// The sequence number and chain hash of its stable checkpoint.
         stable: (Sequence, Hash256),
-        /// What its highest prepare certificate is of.
+        /// The position that its highest prepare certificate covers.
         prepared: Option<Mark>,
     },
 }
@@ -85,7 +85,7 @@ pub struct PreparedState {
     pub low: Sequence,
     /// The hash of that state.
     pub snapshot: Hash256,
-    /// What was prepared after it.
+    /// The values prepared after the checkpoint.
     pub prepared: Vec<Subject>,
 }
 
@@ -96,7 +96,7 @@ pub struct ViewChangeSummary {
     pub view: Term,
     /// The signer.
     pub replica: NodeId,
-    /// What it knows.
+    /// The state that it reports.
     pub known: PreparedState,
 }
 
@@ -107,14 +107,14 @@ pub struct NewViewSummary {
     pub view: Term,
     /// The view changes that it cites: each sender and its reported state.
     pub changes: Vec<(NodeId, PreparedState)>,
-    /// What it orders again.
+    /// The values that it proposes again.
     pub assigned: Vec<(Sequence, Hash256)>,
 }
 
-/// An attestation, and the signature under it.
+/// An attestation with its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Signed {
-    /// What is said.
+    /// The attestation.
     #[serde(rename = "word")]
     pub attestation: Attestation,
     /// The signer's signature.
@@ -145,7 +145,7 @@ impl PreparedState {
             snapshot: self.snapshot,
         };
         let certificate = Certificate::default();
-        // A node that has no checkpoint names no state either: one content has one form.
+        // A node without a checkpoint names no state either. This keeps the form canonical.
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
         let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
         let prepared =
@@ -178,7 +178,7 @@ impl NewViewSummary {
 }
 
 impl Attestation {
-    /// The protocol in which it is said.
+    /// The protocol that the attestation belongs to.
     #[must_use]
     pub fn family(&self) -> Family {
         match self {

@@ -1,4 +1,4 @@
-//! How does a cluster decide that a node has lied?
+//! Evidence as a request that the cluster orders.
 //!
 //! A replica submits the evidence as a request under its own key, like a client. A node verifies the evidence's
 //! signatures before it accepts the request in any message ([`Bundle::claims`](crate::replica::Bundle::claims)).
@@ -13,10 +13,10 @@ use crate::entry::{Class, Proposal, Tags};
 use crate::replica::{Bundle, request};
 use crate::types::{ClientId, NodeId, RequestNumber};
 
-/// What the payload begins with: no session's payload does, and nothing else that replicas ask for.
+/// The payload's prefix. No session payload and no other request of a replica starts with it.
 const MARK: [u8; 8] = *b"evidence";
 
-/// Numbers of such requests: above those of all others that replicas make. One for each culprit.
+/// The base of the request numbers for evidence, one per culprit. A replica's other requests have lower numbers.
 const NUMBERS: u64 = 1 << 40;
 
 /// The payload that asks for a conviction.
@@ -25,14 +25,14 @@ pub fn payload(evidence: &Evidence) -> Bytes {
     [&MARK[..], &evidence.encode()].concat().into()
 }
 
-/// The evidence in the payload of an entry; `None` where that is something else.
+/// The evidence in an entry's payload, if any.
 #[must_use]
 pub fn in_payload(client: ClientId, payload: &[u8]) -> Option<Evidence> {
     let bytes = payload.strip_prefix(&MARK)?;
     request::is_node(client).then(|| Evidence::decode(bytes).ok())?
 }
 
-/// Whether a payload says that it is evidence.
+/// Whether a payload is marked as evidence.
 #[must_use]
 pub fn is_marked(payload: &[u8]) -> bool {
     payload.starts_with(&MARK)
@@ -45,7 +45,7 @@ pub fn in_bundle(bundle: &Bundle) -> Option<Evidence> {
     in_payload(proposal.client, &proposal.payload)
 }
 
-/// Asks for a conviction, as `by`.
+/// The request for a conviction, signed by the node `by`.
 #[must_use]
 pub fn ask(cluster: u64, by: NodeId, evidence: &Evidence, signer: &dyn Signer) -> Bundle {
     let number = RequestNumber(NUMBERS | u64::from(evidence.culprit().0));

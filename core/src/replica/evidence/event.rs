@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 use super::Conviction;
 use crate::types::NodeId;
 
-/// Something about evidence.
+/// An event about evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
     /// The replica holds attestations of one peer that contradict each other.
     Found(Conviction),
     /// A peer has sent evidence that convicts.
     Heard {
-        /// Who passed it on.
+        /// The sender.
         from: NodeId,
-        /// Of what it convicts whom.
+        /// The culprit and the offence.
         conviction: Conviction,
     },
     /// A peer has sent attestations that prove no offence.
     Unfounded {
-        /// Who.
+        /// The sender.
         from: NodeId,
     },
-    /// The cluster has decided it: it is in the replicated state.
+    /// The cluster has decided the conviction and recorded it in the replicated state.
     Convicted(Conviction),
 }

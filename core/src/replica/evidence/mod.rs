@@ -1,4 +1,4 @@
-//! What proves that a node has lied?
+//! Evidence that a node has lied.
 //!
 //! Evidence is two contradictory attestations of one signer, or one that contradicts itself ([`offence`]).
 //! [`Evidence::judge`] is a pure function of the attestations and the keys. Every node reaches the same verdict, even
@@ -34,7 +34,7 @@ pub use crate::conviction::{Conviction, Offence};
 use crate::crypto::{Claim, Domain, Forged, Hash256, Identity, Verifier};
 use crate::types::NodeId;
 
-/// Longer evidence is not read. A new view of a hundred replicas with full windows takes about 1.5 MB.
+/// The size limit of evidence. A new view of a hundred replicas with full windows takes about 1.5 MB.
 pub const MAX_BYTES: usize = 4 << 20;
 
 /// Attestations that accuse their signer.
@@ -50,13 +50,13 @@ pub struct Evidence {
 /// Why evidence proves no offence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProof {
-    /// It has another form than the one that evidence has.
+    /// The evidence is not in canonical form.
     #[error("this is not evidence in its one form")]
     Malformed,
-    /// An honest node may have said so.
+    /// An honest node could have signed the attestations.
     #[error("an honest node may have said this")]
     NoContradiction,
-    /// A signature does not hold: a node frames the culprit.
+    /// A signature is invalid: another node frames the accused.
     #[error(transparent)]
     Forged(#[from] Forged),
 }
@@ -123,16 +123,16 @@ impl Evidence {
         self.verified()
     }
 
-    /// The verdict, where the signatures are known to hold.
+    /// The verdict for evidence whose signatures are already verified.
     ///
     /// # Errors
-    /// Why it does not convict.
+    /// The reason why it does not convict.
     pub fn verified(&self) -> Result<Conviction, NoProof> {
         let (culprit, instance, offence) = (self.culprit, self.instance, self.offence()?);
         Ok(Conviction { culprit, offence, evidence: self.hash(), instance })
     }
 
-    /// In which instance of the protocol it was said.
+    /// The protocol instance of the attestations.
     #[must_use]
     pub fn instance(&self) -> u64 {
         self.instance
@@ -144,7 +144,7 @@ impl Evidence {
         encoded(self).into()
     }
 
-    /// Reads evidence back.
+    /// Decodes evidence.
     ///
     /// # Errors
     /// The bytes are too long, are not evidence, or are not its canonical encoding.
@@ -163,7 +163,7 @@ impl Evidence {
     }
 }
 
-/// Whom an attestation itself names as the one who says it; most attestations do not.
+/// The signer that an attestation names. Most attestations name none.
 fn speaker(attestation: &Attestation) -> Option<NodeId> {
     if let Attestation::ViewChange(left) = attestation {
         Some(left.replica)

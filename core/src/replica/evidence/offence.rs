@@ -1,4 +1,4 @@
-//! Which attestations contradict each other?
+//! Finds the offence that attestations prove.
 //!
 //! These are pure functions of attestations. Each names the guard that keeps an honest node from signing the pair, and
 //! explains why the guard survives crashes, restarts and view changes.
@@ -17,8 +17,8 @@ use crate::replica::signed::hybrid::Mark;
 use crate::replica::signed::pbft::{Subject, Value, follows};
 use crate::types::{Sequence, Term};
 
-/// Most sequence numbers after a checkpoint that an attestation may speak of. Every sound window is smaller; it bounds
-/// what a judge computes.
+/// The most sequence numbers after a checkpoint that an attestation may cover. Every valid window is smaller. This
+/// bounds the cost of judging.
 pub const MAX_WINDOW: u64 = 1 << 16;
 
 /// The offence that two attestations of one node in one domain prove, in either order.
@@ -61,7 +61,7 @@ pub fn alone(attestation: &Attestation) -> Option<Offence> {
     }
 }
 
-/// Which value an attestation speaks of.
+/// The value that an attestation refers to.
 pub(super) fn subject(attestation: &Attestation) -> Option<&Subject> {
     let (Attestation::PrePrepare(subject) | Attestation::Prepare(subject) | Attestation::Commit(subject)) = attestation
     else {
@@ -70,12 +70,12 @@ pub(super) fn subject(attestation: &Attestation) -> Option<&Subject> {
     Some(subject)
 }
 
-/// Which block an attestation speaks of; of the two forms of a vote the short one, so that evidence has one form.
+/// The block that an attestation refers to. Only the short form of a vote counts, so evidence is canonical.
 pub(super) fn block(attestation: &Attestation) -> Option<&BlockId> {
     if let Attestation::Proposal(block) | Attestation::Vote(block) = attestation { Some(block) } else { None }
 }
 
-/// How an attestation says that a view began; of the two forms the short one.
+/// The view and content of a new view. Only the short form counts.
 pub(super) fn began(attestation: &Attestation) -> Option<(Term, Hash256)> {
     if let Attestation::Began { view, content } = attestation { Some((*view, *content)) } else { None }
 }
@@ -102,8 +102,8 @@ fn hides(commit: &Attestation, change: &Attestation) -> bool {
     left.view > commit.view && !covers(&left.known, commit)
 }
 
-/// Whether a replica that knows this may have committed that before: a checkpoint has taken its place, or a proof of
-/// it, or one of a later view.
+/// Whether this state accounts for an earlier commit: by a checkpoint, a proof of the value, or a proof from a later
+/// view.
 fn covers(known: &PreparedState, commit: &Subject) -> bool {
     let takes_its_place = |prepared: &Subject| {
         let later = prepared.view > commit.view;
@@ -112,14 +112,14 @@ fn covers(known: &PreparedState, commit: &Subject) -> bool {
     known.low >= commit.sequence || known.prepared.iter().any(takes_its_place)
 }
 
-/// Whether a timeout tells of a lower certificate than that of a block which its signer has voted for before. A vote
-/// in a view comes before the timeouts of that view and of all later ones.
+/// Whether a timeout reports a lower certificate than the one in a block that its signer voted for earlier. A vote in a
+/// view precedes the timeouts of that view and of all later ones.
 fn keeps_back(vote: &Attestation, timeout: &Attestation) -> bool {
     let (Attestation::VoteFor(header), Attestation::Timeout { view, high }) = (vote, timeout) else { return false };
     *view >= header.view && *high < header.justify.view
 }
 
-/// Which place of a history an attestation acknowledges.
+/// The position in a history that an attestation acknowledges.
 pub(super) fn acknowledged(attestation: &Attestation) -> Option<Mark> {
     if let Attestation::Acknowledged { mark, .. } = attestation { Some(*mark) } else { None }
 }
@@ -133,7 +133,7 @@ fn two_stops(one: &Attestation, other: &Attestation) -> bool {
     matches!((one, other), (Attestation::Stopped { .. }, Attestation::Stopped { .. })) && one != other
 }
 
-/// Whether a certificate that was named is missing in a vote of a later term, or where its signer stopped.
+/// Whether a stop statement or a later term's vote omits a certificate that the acknowledgement named.
 fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
     let Attestation::Acknowledged { mark, named: Some(named) } = ack else { return false };
     let shown = if let Attestation::Stopped { prepared, .. } = leave {
@@ -148,7 +148,7 @@ fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
     shown.is_none_or(|shown| shown.rank() < named.rank())
 }
 
-/// Whether it costs little to find out what follows.
+/// Whether all sequence numbers are in range, so that recomputing the proposals is cheap.
 fn is_possible(begun: &NewViewSummary) -> bool {
     begun.changes.iter().all(|(_, known)| {
         let high = Sequence(known.low.0.saturating_add(MAX_WINDOW));
@@ -157,7 +157,7 @@ fn is_possible(begun: &NewViewSummary) -> bool {
     })
 }
 
-/// Whether what is ordered again follows from the view changes (§4.4), by the function that replicas use.
+/// Whether the proposals follow from the view changes (§4.4). Replicas use the same function.
 fn is_founded(begun: &NewViewSummary) -> bool {
     let follows = follows(&begun.bare_changes(), Value::null().hash(), true);
     follows.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(begun.assigned.iter().copied())

@@ -1,4 +1,4 @@
-//! How does a replica notice that a node contradicts itself?
+//! Detects peers that contradict themselves.
 //!
 //! A replica compares each new attestation with the peer's recent ones. It keeps a bounded number for each peer, plus
 //! its last view change and timeout (in the hybrid: vote and stop statement), and a bounded number of block headers. A
@@ -22,31 +22,31 @@ use crate::types::{NodeId, Sequence, Term};
 #[derive(Clone, Debug)]
 pub struct Watch {
     domain: Domain,
-    /// Most attestations of a peer, and most headers.
+    /// The limit on attestations per peer, and on headers.
     capacity: usize,
     peers: LiteMap<NodeId, Peer>,
     /// Headers of proposed blocks, by view.
     headers: Vec<(Term, Hash256, Header)>,
 }
 
-/// What one peer has said.
+/// One peer's recent attestations.
 #[derive(Clone, Debug, Default)]
 struct Peer {
-    /// By what they are about, the newest last.
+    /// Sorted by view and sequence number.
     said: VecDeque<(About, Signed)>,
     /// Its view change to the highest view; in the two rounds its vote of the highest term.
     left: Option<Signed>,
-    /// The first statement with which it has stopped.
+    /// Its first stop statement.
     stopped: Option<Signed>,
     /// Its timeout of the highest view.
     gave_up: Option<Signed>,
     is_found_out: bool,
 }
 
-/// Two attestations about one thing may contradict each other.
+/// A view and a sequence number. Two attestations with the same pair may conflict.
 type About = (Term, Sequence);
 
-/// What a short attestation is about.
+/// The view and sequence number of a short attestation.
 fn about(attestation: &Attestation) -> Option<About> {
     let of_value = subject(attestation).map(|subject| (subject.view, subject.sequence));
     let of_view = || block(attestation).map(|block| (block.view, Sequence(0)));
@@ -56,13 +56,13 @@ fn about(attestation: &Attestation) -> Option<About> {
 }
 
 impl Watch {
-    /// Watches over attestations of this domain.
+    /// Watches the attestations of this domain.
     #[must_use]
     pub fn new(domain: Domain, capacity: usize) -> Self {
         Self { domain, capacity, peers: LiteMap::new(), headers: Vec::new() }
     }
 
-    /// Takes a verified attestation. Returns the evidence where it convicts `by`, once.
+    /// Records a verified attestation. Returns evidence the first time that `by` is caught.
     pub fn hear(&mut self, by: NodeId, signed: Signed) -> Option<Evidence> {
         if self.peers.get(&by).is_none() {
             self.peers.insert(by, Peer::default());
@@ -84,7 +84,7 @@ impl Watch {
         self.show_as(hash, header);
     }
 
-    /// The same where the block's hash is known.
+    /// Like `show`, with a precomputed hash.
     pub(super) fn show_as(&mut self, hash: Hash256, header: Header) {
         let key = (header.view, hash);
         let place = self.headers.partition_point(|(view, hash, _)| (*view, *hash) < key);
@@ -113,7 +113,7 @@ impl Watch {
 }
 
 impl Peer {
-    /// The attestations that convict, of which `new` is one.
+    /// The attestations that prove an offence, if `new` is one of them.
     fn contradiction(&self, new: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<(Signed, Option<Signed>)> {
         if offence::alone(&new.attestation).is_some() {
             return Some((new.clone(), None));
@@ -152,7 +152,7 @@ impl Peer {
         }
     }
 
-    /// What it has said of this.
+    /// The peer's attestations for this view and sequence number.
     fn beside(&self, of: About) -> impl Iterator<Item = &(About, Signed)> {
         let first = self.said.partition_point(|(known, _)| *known < of);
         self.said.range(first..).take_while(move |(known, _)| *known == of)
@@ -210,7 +210,7 @@ impl Peer {
     }
 }
 
-/// The long form of a vote, where its block is known.
+/// The long form of a vote, if its block's header is known.
 fn with_header(vote: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<Signed> {
     let Attestation::Vote(block) = &vote.attestation else { return None };
     let at = headers.binary_search_by(|(view, hash, _)| (*view, *hash).cmp(&(block.view, block.block))).ok()?;

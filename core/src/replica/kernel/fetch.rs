@@ -1,6 +1,6 @@
-//! Which peer does a replica ask for a snapshot?
+//! Chooses the peer from which a replica fetches a snapshot.
 //!
-//! It asks one peer at a time, and moves to the next if that one is silent or sends forged bytes (PBFT §5.3.2).
+//! A replica asks one peer at a time, and moves to the next if that one is silent or sends forged bytes (PBFT §5.3.2).
 //! [`transfer`](crate::replica::transfer) assembles and verifies the chunks.
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Snapshots {
         self.transfer.as_ref().map_or(0, |(transfer, _)| transfer.received())
     }
 
-    /// The first peer to ask for the state that an epoch begins with; `None` while another state is on its way.
+    /// The first peer to ask for an epoch's root; `None` while another snapshot is being fetched or installed.
     pub(crate) fn root_source(&self, root: &Root, me: NodeId) -> Option<NodeId> {
         let idle = self.transfer.is_none() && self.arrived.is_none() && self.installing.is_none();
         root.sources.iter().copied().find(|source| idle && *source != me)

@@ -1,4 +1,4 @@
-//! What does every Byzantine replica do with a committed batch?
+//! Execution of committed batches, shared by all Byzantine replicas.
 //!
 //! A protocol decides the order of batches. Its [`Kernel`] does the rest: it appends their entries to the log, has them
 //! applied once they are durable, signs a reply for each request, and keeps the replies for retries (PBFT §4.1, §4.2).

@@ -1,4 +1,4 @@
-//! How does a replica take, keep and install checkpoints?
+//! Takes, stores and installs checkpoint snapshots.
 //!
 //! Application pauses at each checkpoint until the executor has been asked for a snapshot (PBFT §4.3). Once a quorum has
 //! signed the checkpoint, the snapshot replaces the log before it. The protocol signs and counts the votes.

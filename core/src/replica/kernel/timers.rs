@@ -1,4 +1,4 @@
-//! When does a replica suspect its leader, and when does it poll its peers?
+//! The request timer, which suspects the leader, and the timer for polling peers.
 //!
 //! The request timer doubles with each view in a row that fails to execute the awaited request (PBFT §4.5.2). A second,
 //! faster timer asks the peers for what is missing, and backs off while nothing changes.
@@ -100,7 +100,7 @@ fn backed_off((base, cap): (Span, Span), doublings: u64) -> Span {
 pub(crate) struct Pace(Vec<Option<Mono>>);
 
 impl Pace {
-    /// Whether the voter at this place may be answered now; then it was.
+    /// Whether the voter at this index may be answered now. If so, records the answer.
     pub(crate) fn may(&mut self, place: usize, voters: usize, now: Now, pause: Span) -> bool {
         self.0.resize(voters, None);
         let Some(last) = self.0.get_mut(place) else { return false };

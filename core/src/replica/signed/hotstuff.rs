@@ -1,4 +1,4 @@
-//! What does a HotStuff replica sign?
+//! The statements that a HotStuff replica signs.
 //!
 //! Proposals, votes and timeouts. The first two name a block by the hash of its [`Header`].
 
@@ -29,7 +29,7 @@ pub struct BlockId {
 pub struct QuorumCertificate {
     /// The block's view.
     pub view: Term,
-    /// Which block.
+    /// The block's hash.
     pub block: Hash256,
     /// The votes.
     pub certificate: Certificate,
@@ -66,20 +66,20 @@ pub(crate) fn hash(view: Term, justify: &QuorumCertificate, batch: &Hash256) -> 
     hasher.update(&batch.0).finish()
 }
 
-/// What a leader signs when it proposes.
+/// The statement that a leader signs to propose a block.
 #[must_use]
 pub fn proposal_statement(domain: &Domain, view: Term, block: &Hash256) -> Statement {
     Statement::new(domain, PROPOSAL).number(view.0).hash(block)
 }
 
-/// What a voter signs. `names_view` is the rule `hotstuff.certificate-names-view`.
+/// The statement that a voter signs. `names_view` is the rule `hotstuff.certificate-names-view`.
 #[must_use]
 pub fn vote_statement(domain: &Domain, view: Term, block: &Hash256, names_view: bool) -> Statement {
     let view = if names_view { view } else { Term(0) };
     Statement::new(domain, VOTE).number(view.0).hash(block)
 }
 
-/// What a replica signs when it gives up a view; `high` is the view of its highest certificate.
+/// The statement that a replica signs on a timeout. `high` is the view of its highest certificate.
 #[must_use]
 pub fn timeout_statement(domain: &Domain, view: Term, high: Term) -> Statement {
     Statement::new(domain, TIMEOUT).number(view.0).number(high.0)

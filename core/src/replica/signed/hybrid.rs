@@ -1,4 +1,4 @@
-//! What does a replica sign in the hybrid's two rounds?
+//! The statements that a replica signs in the hybrid's two rounds.
 //!
 //! Acknowledgements, votes and stop statements. Each names a history by a [`Mark`].
 
@@ -18,7 +18,7 @@ const STOP: u8 = 4;
 pub struct Mark {
     /// The term in which it is acknowledged.
     pub term: Term,
-    /// Where it ends.
+    /// The sequence number of its last link.
     pub sequence: Sequence,
     /// Its chain hash.
     pub hash: Hash256,

@@ -1,4 +1,4 @@
-//! What do the Byzantine protocols sign?
+//! The statements that the Byzantine protocols sign.
 //!
 //! A protocol signs these statements and [`evidence`](super::evidence) judges them, so both must produce the same bytes.
 //! Each protocol re-exports its own.

@@ -1,4 +1,4 @@
-//! What does a PBFT replica sign in a view change, and what follows from it?
+//! The signed messages of PBFT's view change, and the proposals that follow from them.
 //!
 //! PBFT §4.4. `value` has the statements of the normal case.
 
@@ -13,21 +13,21 @@ use crate::replica::epoch::Root;
 use crate::replica::{Certificate, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
-/// The kinds of statements that go on where those of [`Subject`]s end.
+/// Statement kinds. The numbers continue after those of [`Subject`].
 const VIEW_CHANGE: u8 = 4;
 const NEW_VIEW: u8 = 5;
 
 /// Proof that a value was prepared: the primary's pre-prepare and matching prepares, together from a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
-    /// What was prepared.
+    /// The prepared value.
     pub subject: Subject,
-    /// The primary's signature is of its pre-prepare.
+    /// The prepares. The primary's signature covers its pre-prepare instead.
     pub certificate: Certificate,
 }
 
 impl Prepared {
-    /// Whether the view's primary and a quorum with it have signed.
+    /// Whether a quorum that includes the view's primary has signed.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine) -> bool {
         let primary = quorum.in_turn(self.subject.view);
@@ -42,16 +42,16 @@ impl Prepared {
     }
 }
 
-/// A replica leaves all views below this one, and says what it knows (§4.4).
+/// A replica leaves all views below this one, and reports its checkpoint and prepared values (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ViewChange {
     /// The view that it asks for.
     pub view: Term,
     /// The signer.
     pub replica: NodeId,
-    /// 𝒞: its stable checkpoint; `None` at the beginning.
+    /// 𝒞: its stable checkpoint; `None` before the first.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// 𝒫: the newest proof of each sequence number after it at which something was prepared, in order.
+    /// 𝒫: the newest prepare certificate for each sequence number after the checkpoint, in order.
     pub prepared: Vec<Arc<Prepared>>,
     /// The signature of `replica`. It covers the subjects of the proofs, not their signatures.
     pub signature: Signature,
@@ -75,7 +75,7 @@ impl ViewChange {
         hasher.finish()
     }
 
-    /// What the replica signs.
+    /// The statement that the replica signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         Statement::new(domain, VIEW_CHANGE).number(self.view.0).number(u64::from(self.replica.0)).hash(&self.content())
@@ -130,7 +130,7 @@ pub struct NewView {
     pub view: Term,
     /// 𝒱: view changes of a quorum, by replica.
     pub view_changes: Vec<Arc<ViewChange>>,
-    /// 𝒪: what it orders again, in order.
+    /// 𝒪: the values that it proposes again, in order.
     pub pre_prepares: Vec<Assigned>,
     /// The signature of the view's primary.
     pub signature: Signature,
@@ -151,7 +151,7 @@ impl NewView {
         hasher.finish()
     }
 
-    /// What the primary signs.
+    /// The statement that the primary signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         new_view_statement(domain, self.view, &self.content())
@@ -171,28 +171,28 @@ impl NewView {
     }
 }
 
-/// What a primary signs of a new view with this content.
+/// The statement that a primary signs for a new view with this content hash.
 pub(crate) fn new_view_statement(domain: &Domain, view: Term, content: &Hash256) -> Statement {
     Statement::new(domain, NEW_VIEW).number(view.0).hash(content)
 }
 
-/// What a set of view changes leads to (§4.4).
+/// The checkpoint and the proposals that follow from a set of view changes (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewViewPlan {
     /// The highest proven checkpoint: min-s.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// What is ordered again, in order, and what proves it; a null request has no proof.
+    /// The values to propose again, in order, with their proofs. A null request has no proof.
     pub values: Vec<(Sequence, Hash256, Option<Arc<Prepared>>)>,
 }
 
-/// Computes 𝒪 from 𝒱: min-s is the highest proven checkpoint, max-s the highest prepared sequence number; each number
-/// between them gets the value that was prepared there in the highest view, and the null request where none was.
+/// Computes 𝒪 from 𝒱. min-s is the highest proven checkpoint, and max-s the highest prepared sequence number. Each
+/// number between them gets the value prepared in the highest view, or the null request if there is none.
 ///
-/// The view changes are well formed and their signatures hold. `with_null` is the rule `pbft.null-requests`.
+/// The view changes must be well formed and verified. `with_null` is the rule `pbft.null-requests`.
 #[must_use]
 pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> NewViewPlan {
     let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {
-        // Two proofs of one checkpoint are of one state; which of them is taken makes no difference.
+        // Two proofs of one checkpoint cover the same state, so either will do.
         stable.checkpoint.sequence
     });
     let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);

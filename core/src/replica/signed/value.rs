@@ -14,8 +14,8 @@ const PRE_PREPARE: u8 = 1;
 const PREPARE: u8 = 2;
 const COMMIT: u8 = 3;
 
-/// What is ordered at one sequence number: a batch, and the view in which it was proposed first. Its entries have that
-/// view as their term, in whichever view it is committed. A null request has the origin 0.
+/// The value at one sequence number: a batch, and the view of its first proposal. That view is the term of its entries,
+/// whichever view commits it. A null request has the origin 0.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Value {
@@ -24,7 +24,7 @@ pub struct Value {
     hash: Hash256,
 }
 
-/// A value as it travels: the receiver computes its hash.
+/// A value on the wire. The receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,
@@ -63,20 +63,20 @@ impl Value {
         self.origin
     }
 
-    /// What is ordered.
+    /// The batch.
     #[must_use]
     pub fn batch(&self) -> &Batch {
         &self.batch
     }
 
-    /// The hash of both.
+    /// The hash of the origin and the batch.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash
     }
 }
 
-/// What one replica says of one sequence number in one view: the subject of pre-prepares, prepares and commits.
+/// The subject of a pre-prepare, prepare or commit: a value at one sequence number in one view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Subject {
     /// The view.
@@ -92,7 +92,7 @@ impl Subject {
         Statement::new(domain, kind).number(self.view.0).number(self.sequence.0).hash(&self.hash)
     }
 
-    /// What a primary signs: the value has this sequence number in this view.
+    /// The statement that a primary signs to give the value this sequence number in this view.
     #[must_use]
     pub fn pre_prepare(&self, domain: &Domain) -> Statement {
         self.statement(domain, PRE_PREPARE)

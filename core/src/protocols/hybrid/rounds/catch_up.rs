@@ -1,4 +1,4 @@
-//! How does a replica get what it has missed?
+//! Catch-up: retransmission of what a replica has missed.
 //!
 //! A waiting replica periodically reports its progress. Its peers answer with what it lacks: the start of the term,
 //! committed links with their proof, the leader's history, or a checkpoint certificate. Answers carry their own proofs,
@@ -15,11 +15,11 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Span};
 
-/// Most bundles that are passed on again at once.
+/// The most bundles that are relayed again at once.
 const RELAYED_AGAIN: usize = 16;
 
 impl<R: Rules> Rounds<R> {
-    /// Whether something should happen here that depends on others.
+    /// Whether this replica waits for its peers.
     pub(super) fn waits(&self) -> bool {
         let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = self.chain.last() > self.committed || !self.kernel.pool.is_empty();
@@ -55,7 +55,7 @@ impl<R: Rules> Rounds<R> {
         self.go_on_with_transfer(out);
     }
 
-    /// Passes requests on to the leader, where that is another replica.
+    /// Relays requests to the leader, if that is another replica.
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let leader = self.leader().filter(|leader| *leader != self.kernel.id && self.active && !self.is_silent());
         if let Some(leader) = leader.filter(|_| !bundles.is_empty()) {
@@ -98,7 +98,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Committed links after this place, each run with the certificate that covers it.
+    /// Sends the committed links after `after`, each run with its commit certificate.
     fn send_decided(&self, to: NodeId, mut after: Sequence, out: &mut Effects) {
         let limit = u64::from(self.config.settings.max_batch_bytes);
         let (mut count, mut bytes) = (0, 0);

@@ -10,13 +10,13 @@ use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
 use crate::types::Sequence;
 
-/// Links in a row.
+/// Consecutive links.
 #[derive(Clone, Debug)]
 pub(super) struct Chain {
     base: Sequence,
     base_hash: Hash256,
     links: VecDeque<Arc<ChainLink>>,
-    /// Truncated after they were acknowledged.
+    /// Links that were truncated after they were acknowledged.
     kept: Vec<Arc<ChainLink>>,
 }
 
@@ -25,12 +25,12 @@ impl Chain {
         Self { base, base_hash, links: VecDeque::new(), kept: Vec::new() }
     }
 
-    /// The place of its last link.
+    /// The sequence number of its last link.
     pub(super) fn last(&self) -> Sequence {
         Sequence(self.base.0 + self.links.len() as u64)
     }
 
-    /// The hash of all of it.
+    /// The hash of the whole chain.
     pub(super) fn tip(&self) -> Hash256 {
         self.links.back().map_or(self.base_hash, |link| link.hash())
     }
@@ -43,17 +43,17 @@ impl Chain {
         self.links.get(self.place(sequence)?)
     }
 
-    /// The hash of the history up to here, as far as it is held.
+    /// The hash of the history up to `sequence`, if the chain covers it.
     pub(super) fn hash_at(&self, sequence: Sequence) -> Option<Hash256> {
         if sequence == self.base { Some(self.base_hash) } else { self.get(sequence).map(|link| link.hash()) }
     }
 
-    /// Whether this history is a part of its own.
+    /// Whether this history is a prefix of the chain.
     pub(super) fn contains(&self, mark: &Mark) -> bool {
         self.hash_at(mark.sequence) == Some(mark.hash)
     }
 
-    /// Adds a link at the end. Returns false where it does not continue the row.
+    /// Appends a link. Returns false if it does not continue the chain.
     pub(super) fn push(&mut self, link: Arc<ChainLink>) -> bool {
         let continues = link.sequence() == self.last().next() && link.previous() == self.tip();
         if continues {
@@ -62,7 +62,7 @@ impl Chain {
         continues
     }
 
-    /// Removes all after this place, and keeps those of them up to `acknowledged` aside.
+    /// Removes the links after `after`, and keeps those up to `acknowledged` aside.
     pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<ChainLink>> {
         let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
         let removed: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
@@ -72,17 +72,17 @@ impl Chain {
         kept
     }
 
-    /// Takes up a link that was kept aside.
+    /// Restores a link that was kept aside.
     pub(super) fn keep(&mut self, link: Arc<ChainLink>) {
         self.kept.push(link);
     }
 
-    /// What is committed up to here needs no other history of these places.
+    /// Drops the truncated links up to `committed`: no other history is needed there.
     pub(super) fn settle(&mut self, committed: Sequence) {
         self.kept.retain(|link| link.sequence() > committed);
     }
 
-    /// Forgets the links up to here. Where they are not held, all go, and the row goes on after a base of this hash.
+    /// Drops the links up to `through`. If the chain lacks that history, it restarts empty after a base with this hash.
     pub(super) fn forget(&mut self, through: Sequence, hash: Hash256) {
         if through <= self.base {
             return;
@@ -97,13 +97,13 @@ impl Chain {
         self.settle(through);
     }
 
-    /// Those after this place, in order.
+    /// The links after `after`, in order.
     pub(super) fn following(&self, after: Sequence) -> impl Iterator<Item = &Arc<ChainLink>> {
         let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
         self.links.range(from..)
     }
 
-    /// All links, and those that are kept aside.
+    /// The number of links, including those kept aside.
     #[cfg(test)]
     pub(super) fn held(&self) -> usize {
         self.links.len() + self.kept.len()

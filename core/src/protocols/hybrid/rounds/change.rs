@@ -1,4 +1,4 @@
-//! How do the two rounds end an epoch, and begin one?
+//! The end and the start of an epoch in the two rounds.
 //!
 //! **The end.** Execution stops after the first link with a valid change of voters, whether a commit or a stop decision
 //! reaches it. Later links stay in the history, so their certificates remain valid, but they produce no entries. Their
@@ -28,7 +28,7 @@ use crate::snapshot::Snapshot;
 use crate::types::{NodeId, Sequence, Wall};
 
 impl<R: Rules> Rounds<R> {
-    /// Where the epoch has ended, and who votes from there on.
+    /// The last sequence number and the next members, if the epoch has ended.
     #[must_use]
     pub fn ended(&self) -> Option<(Sequence, &Membership)> {
         self.ended.as_ref().map(|(sequence, members)| (*sequence, members))
@@ -41,7 +41,7 @@ impl<R: Rules> Rounds<R> {
         Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
-    /// Whether nothing more is executed.
+    /// Whether execution has ended.
     pub(super) fn is_over(&self) -> bool {
         self.ended.is_some() && self.on(Rule::EpochEndsAtChange)
     }
@@ -51,7 +51,7 @@ impl<R: Rules> Rounds<R> {
         self.ended.as_ref().is_some_and(|(end, _)| *end == sequence)
     }
 
-    /// Takes note of a link that is executed, or was before a restart: it may be the end.
+    /// Records the end of the epoch if this executed link changes the members. Recovery calls it too.
     pub(super) fn look_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
         let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
         if self.ended.is_none() && looks {
@@ -60,7 +60,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// The same, told to people.
+    /// Like `look_for_change`, and reports the result as events.
     pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
         let was_over = self.ended.is_some();
         self.look_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
@@ -75,7 +75,7 @@ impl<R: Rules> Rounds<R> {
         self.holds_changes = holds;
     }
 
-    /// Whether this request waits for calm.
+    /// Whether this request is held back until the threat passes.
     pub(super) fn holds(&self, bundle: &Bundle) -> bool {
         self.holds_changes && change::asks(bundle)
     }
@@ -102,7 +102,7 @@ impl<R: Rules> Rounds<R> {
         self.root.as_deref()
     }
 
-    /// Whether it waits for the state that its epoch begins with.
+    /// Whether the replica lacks its epoch's initial state.
     pub(super) fn lacks_root(&self) -> bool {
         self.root.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
     }
@@ -113,7 +113,7 @@ impl<R: Rules> Rounds<R> {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
-    /// A node that begins an epoch without its state fetches that: it knows the proof, and who has signed it.
+    /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
     pub(super) fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
         let known = self.stable.as_ref() == Some(&root);
@@ -124,7 +124,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Begins to fetch a state.
+    /// Starts a state transfer.
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
         let limit = self.config.settings.max_snapshot_bytes;
@@ -136,7 +136,7 @@ impl<R: Rules> Rounds<R> {
         self.snapshots.fetch(transfer, stable.chain);
     }
 
-    /// For a restart: the end is among what is committed after the stable checkpoint, if anywhere.
+    /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
     pub(super) fn recall_end(&mut self) {
         let committed = self.committed;
         let links: Vec<Arc<ChainLink>> = self.chain.following(self.low()).cloned().collect();
@@ -145,7 +145,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// The newest proven state that is here, and the hash of its bytes.
+    /// The newest stable snapshot of this replica, and the hash of its bytes.
     #[must_use]
     pub fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
         self.snapshots.newest()

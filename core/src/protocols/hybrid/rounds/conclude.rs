@@ -1,4 +1,4 @@
-//! How does a stopped instance end for a replica?
+//! The conclusion of a stopped instance.
 //!
 //! The opening decides the final history. The replica executes it without a commit certificate, and fetches missing
 //! links by hash. Then PBFT takes over, and this instance only serves its history to lagging peers.
@@ -34,7 +34,7 @@ impl<R: Rules> Rounds<R> {
         self.follow_up(now, out);
     }
 
-    /// Whether all of the history up to `end` is executed, behind the state that the instance began with.
+    /// Whether the replica has its stable checkpoint's state and has executed the history up to `end`.
     #[must_use]
     pub fn has_concluded(&self, end: Option<Mark>) -> bool {
         self.committed >= self.low() && end.is_none_or(|end| self.committed >= end.sequence)

@@ -1,4 +1,4 @@
-//! What happened at a replica of the two rounds, and why?
+//! The events of a replica in the two rounds.
 //!
 //! Events are typed, in the past tense, and carry the values that decided them. Dropping them changes no behaviour.
 
@@ -14,32 +14,32 @@ pub enum Event {
     Recovered {
         /// Its term.
         term: Term,
-        /// The last place whose entries are in its log.
+        /// The last executed sequence number.
         committed: Sequence,
     },
     /// A follower passed requests on to the leader.
     RequestsRelayed {
-        /// To whom.
+        /// The leader.
         leader: NodeId,
         /// How many bundles.
         bundles: u64,
     },
-    /// The leader put a batch behind its history.
+    /// The leader appended a batch to its history.
     Proposed {
         /// In this term.
         term: Term,
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
         /// The chain hash after it.
         hash: Hash256,
         /// How many requests it holds.
         requests: u64,
     },
-    /// A follower took a link.
+    /// A follower accepted a link.
     LinkAccepted {
         /// In this term.
         term: Term,
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
         /// The chain hash after it.
         hash: Hash256,
@@ -48,86 +48,86 @@ pub enum Event {
     LinkRefused {
         /// In this term.
         term: Term,
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
-        /// Why.
+        /// The reason.
         reason: Refusal,
     },
-    /// The replica holds a higher prepare certificate: the first round is over for all that it covers.
+    /// The replica holds a higher prepare certificate. The first round is over for the history that it covers.
     Prepared {
         /// The certificate's term.
         term: Term,
-        /// Where the history ends that it covers.
+        /// The last sequence number that it covers.
         sequence: Sequence,
-        /// That history.
+        /// The chain hash there.
         hash: Hash256,
-        /// Who acknowledged it.
+        /// The replicas that acknowledged it.
         by: Vec<NodeId>,
     },
     /// The replica holds a commit certificate: the second round is over.
     Committed {
         /// The certificate's term.
         term: Term,
-        /// Where the history ends that it covers.
+        /// The last sequence number that it covers.
         sequence: Sequence,
-        /// That history.
+        /// The chain hash there.
         hash: Hash256,
-        /// Who named the prepare certificate.
+        /// The replicas that named the prepare certificate.
         by: Vec<NodeId>,
     },
     /// A committed batch became entries of the log.
     Executed {
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
         /// How many entries.
         entries: u64,
         /// The log's last index after it.
         last: LogIndex,
     },
-    /// Another replica proved what is committed.
+    /// A peer sent committed links with their proof.
     CaughtUp {
-        /// Up to here.
+        /// The last sequence number.
         sequence: Sequence,
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
     },
-    /// The replica wishes for another term. It goes on in its own.
+    /// The replica wishes for another term. It continues in its current one.
     Wished {
-        /// For this one.
+        /// The term that it wishes for.
         term: Term,
-        /// Why.
+        /// The reason.
         reason: WishReason,
     },
-    /// The replica left all terms before one.
+    /// The replica adopted a later term and left all earlier ones.
     TermAdopted {
         /// The term before.
         from: Term,
-        /// The one that it takes part in from here on.
+        /// The new term.
         to: Term,
     },
-    /// The one whose turn a term is counted a vote.
+    /// A term's leader counted a vote.
     VoteCounted {
         /// For this term.
         term: Term,
-        /// Whose.
+        /// The voter.
         from: NodeId,
-        /// How many there are.
+        /// The votes so far.
         count: u32,
-        /// How many are needed.
+        /// The quorum size.
         needed: u32,
     },
     /// A quorum has voted: the term begins.
     TermEntered {
-        /// Which.
+        /// The term.
         term: Term,
         /// Its leader.
         leader: NodeId,
-        /// The highest certificate among the votes, from which its history goes on.
+        /// The highest certificate among the votes. The term's history continues from it.
         goes_on: Option<(Term, Sequence)>,
     },
     /// The state at a checkpoint was hashed and signed.
     CheckpointTaken {
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
         /// The last entry in it.
         index: LogIndex,
@@ -136,39 +136,39 @@ pub enum Event {
     },
     /// A quorum has signed a checkpoint.
     CheckpointStable {
-        /// Where.
+        /// The sequence number.
         sequence: Sequence,
-        /// Who signed.
+        /// The signers.
         by: Vec<NodeId>,
         /// Whether this replica has the state.
         held: bool,
     },
     /// The replica began to fetch the state of a checkpoint.
     TransferBegan {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// From whom.
+        /// The peer that serves it.
         from: NodeId,
         /// How many bytes there are.
         bytes: u64,
     },
     /// A snapshot did not have the proven hash and was thrown away.
     TransferSpoilt {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// Who sent all of it, where it was one.
+        /// The sender, if all chunks came from one peer.
         by: Option<NodeId>,
     },
-    /// The state of a checkpoint took the place of the replica's own.
+    /// A fetched snapshot replaced the replica's state.
     Transferred {
-        /// Of this one.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
         /// The last entry in it.
         index: LogIndex,
     },
     /// The replica waits for something and asked for what is missing.
     AskedForMissing {
-        /// The last place that it has executed.
+        /// The last executed sequence number.
         committed: Sequence,
     },
     /// The replica acknowledges nothing more in this instance.
@@ -176,16 +176,16 @@ pub enum Event {
         /// Its highest prepare certificate.
         prepared: Option<(Term, Sequence)>,
     },
-    /// A message came with a signature that does not hold.
+    /// A message had an invalid signature.
     Forged {
-        /// On whose channel.
+        /// The peer on whose channel it arrived.
         from: NodeId,
     },
-    /// A message was of no use.
+    /// The replica ignored a message.
     Ignored {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// Why.
+        /// The reason.
         reason: Ignored,
     },
 }
@@ -193,7 +193,7 @@ pub enum Event {
 /// Why a replica wishes for another term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum WishReason {
-    /// A request waited for so long.
+    /// A request waited this long.
     RequestWaited(Span),
     /// The term did not begin within this time.
     LeadMissing(Span),
@@ -202,27 +202,27 @@ pub enum WishReason {
 /// Why a link is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The leader has put something else there, in the same term.
+    /// The leader has put another link at this sequence number in this term.
     OtherHash {
-        /// What was accepted before.
+        /// The hash of the link accepted earlier.
         accepted: Hash256,
     },
-    /// The log time is not believed.
+    /// The log time is outside the tolerance.
     LogTime,
     /// No honest leader makes it.
     Malformed,
-    /// It lies too far behind the stable checkpoint.
+    /// It lies beyond the window after the stable checkpoint.
     OutsideWindow,
 }
 
-/// Why a message is of no use.
+/// Why a message is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ignored {
     /// Its sender does not vote.
     NotAVoter,
     /// Its sender does not lead the term.
     NotTheLeader,
-    /// No honest replica says it.
+    /// No honest replica sends it.
     Malformed,
     /// It is about a term that is over.
     OldTerm,
@@ -230,7 +230,7 @@ pub enum Ignored {
     LaterTerm,
     /// It acknowledges a history that is not the leader's.
     OtherHistory,
-    /// The history with which the term began is not here yet.
+    /// The replica lacks the history from which the term continues.
     NotRooted,
     /// It was not asked for, or is known.
     NotNeeded,

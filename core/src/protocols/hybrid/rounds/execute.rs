@@ -12,13 +12,13 @@ use crate::rules::Rules;
 use crate::types::{LogIndex, Sequence};
 
 impl<R: Rules> Rounds<R> {
-    /// All links up to here are committed and in this replica's history: they become entries.
+    /// Turns the links up to `through` into entries. They must be committed and in this replica's history.
     pub(super) fn execute_through(&mut self, through: Sequence, out: &mut Effects) {
         while self.committed < through
             && let Some(link) = self.chain.get(self.committed.next()).cloned()
         {
             if self.is_over() {
-                // Ordered behind the end, and void.
+                // This link follows the end of the epoch, so it is void.
                 self.kernel.persist.number();
                 self.committed = link.sequence();
                 continue;

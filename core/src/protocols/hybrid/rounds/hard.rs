@@ -28,17 +28,17 @@ pub struct HardState {
     pub statement: Option<Arc<Stop>>,
     /// The last history that it has acknowledged.
     pub accepted: Option<Mark>,
-    /// The last place whose entries are in the log.
+    /// The last sequence number whose entries are in the log.
     pub committed: Sequence,
     /// The chain hash there.
     pub committed_hash: Hash256,
-    /// How the term began; `None` for the first.
+    /// The proof that started the term; `None` in the first term.
     pub lead: Option<Arc<Lead>>,
     /// Its highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
     /// The newest commit certificate.
     pub commit: Option<Arc<Committed>>,
-    /// The proof of its stable checkpoint; `None` at the beginning.
+    /// The proof of its stable checkpoint; `None` before the first.
     pub stable: Option<Arc<Stable>>,
     /// In a write: truncate the links after this sequence number.
     pub cut: Option<Sequence>,
@@ -49,7 +49,7 @@ pub struct HardState {
 }
 
 impl HardState {
-    /// The place of the stable checkpoint.
+    /// The sequence number of the stable checkpoint.
     #[must_use]
     pub fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.proof.checkpoint.sequence)

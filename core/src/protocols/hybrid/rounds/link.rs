@@ -23,7 +23,7 @@ pub struct ChainLink {
     hash: Hash256,
 }
 
-/// A link as it travels: the receiver computes its hash.
+/// A link on the wire. The receiver computes its hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,
@@ -60,7 +60,7 @@ impl ChainLink {
         self.origin
     }
 
-    /// Its place, from 1.
+    /// Its sequence number, from 1.
     #[must_use]
     pub fn sequence(&self) -> Sequence {
         self.sequence
@@ -72,13 +72,13 @@ impl ChainLink {
         self.previous
     }
 
-    /// What it orders.
+    /// Its batch.
     #[must_use]
     pub fn batch(&self) -> &Batch {
         &self.batch
     }
 
-    /// The hash of the history up to and with it.
+    /// The hash of the history up to and including it.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash

@@ -56,7 +56,7 @@ pub struct Committed {
     pub acks: Vec<(NodeId, Ack)>,
 }
 
-/// Whether these are of a quorum, each voter once and in order.
+/// Whether the acknowledgements come from a quorum, sorted and without repeats.
 fn is_quorum(acks: &[(NodeId, Ack)], quorum: &Byzantine) -> bool {
     acks.len() <= quorum.voters().len()
         && acks.is_sorted_by(|a, b| a.0 < b.0)
@@ -93,30 +93,30 @@ impl Committed {
     }
 }
 
-/// The leader's history grows; without links it is a heartbeat.
+/// Extends the leader's history. Without links it is a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Append {
     /// The leader's own acknowledgement of the history.
     pub ack: Ack,
     /// The last links of that history, which the leader believes the receiver lacks.
     pub links: Vec<Arc<ChainLink>>,
-    /// The leader's highest prepare certificate, where it is news.
+    /// The leader's highest prepare certificate, if it is new.
     pub prepared: Option<Arc<Prepared>>,
-    /// The newest commit certificate, where it is news.
+    /// The newest commit certificate, if it is new.
     pub committed: Option<Arc<Committed>>,
 }
 
 /// A replica's request for a new term. It is not a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Wish {
-    /// This one or a later one.
+    /// The replica asks for this term or a later one.
     pub term: Term,
     /// The signature of the replica that asks.
     pub signature: Signature,
 }
 
 impl Wish {
-    /// What a replica signs.
+    /// The statement that a replica signs.
     #[must_use]
     pub fn statement(domain: &Domain, term: Term) -> Statement {
         Statement::new(domain, WISH).number(term.0)
@@ -128,7 +128,7 @@ impl Wish {
 pub struct Vote {
     /// The term.
     pub term: Term,
-    /// Whose vote.
+    /// The voter.
     pub by: NodeId,
     /// Its highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
@@ -137,7 +137,7 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// What a replica signs.
+    /// The statement that a replica signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         vote_statement(domain, self.term, self.prepared.as_ref().map(|prepared| prepared.mark))
@@ -172,7 +172,7 @@ pub struct Lead {
 }
 
 impl Lead {
-    /// Whether a quorum has voted for it, signatures apart.
+    /// Whether a quorum has voted for it. Does not verify signatures.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine) -> bool {
         self.votes.len() <= quorum.voters().len()
@@ -181,7 +181,7 @@ impl Lead {
             && self.votes.iter().all(|vote| vote.term == self.term && vote.is_well_formed(quorum))
     }
 
-    /// The highest certificate among the votes: term, then place.
+    /// The highest certificate among the votes, by term and then by sequence number.
     #[must_use]
     pub fn start(&self) -> Option<&Arc<Prepared>> {
         self.votes.iter().filter_map(|vote| vote.prepared.as_ref()).max_by_key(|prepared| prepared.mark.rank())
@@ -193,12 +193,12 @@ impl Lead {
 pub struct Sealed {
     /// The state.
     pub checkpoint: Checkpoint,
-    /// The chain hash at its place.
+    /// The chain hash at its sequence number.
     pub chain: Hash256,
 }
 
 impl Sealed {
-    /// What a replica signs.
+    /// The statement that a replica signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         self.checkpoint.statement(domain).hash(&self.chain)
@@ -208,21 +208,21 @@ impl Sealed {
 /// A quorum has signed a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stable {
-    /// The state and who signed.
+    /// The checkpoint and its signatures.
     pub proof: StableCheckpoint,
     /// The chain hash that they have signed with it.
     pub chain: Hash256,
 }
 
 impl Stable {
-    /// What an epoch's first rounds begin with: no signature of this epoch proves it.
+    /// The checkpoint from which an epoch's first rounds start. No signature of this epoch proves it.
     #[must_use]
     pub(in crate::protocols::hybrid) fn of_epoch(root: &Root, domain: &Domain) -> Self {
         let checkpoint = root.stable.checkpoint;
         Self { proof: (*root.stable).clone(), chain: crate::protocols::hybrid::root(checkpoint, domain).chain }
     }
 
-    /// Whether a quorum has signed it, or it is what the epoch begins with.
+    /// Whether a quorum has signed it, or it is the epoch's root.
     #[must_use]
     pub fn is_proven_after(&self, root: Option<&Self>, quorum: &Byzantine) -> bool {
         root == Some(self) || self.proof.is_proven(quorum)
@@ -241,11 +241,11 @@ impl Stable {
 pub struct StatusReport {
     /// Its term.
     pub term: Term,
-    /// Whether it knows how that term began.
+    /// Whether it has the proof that started that term.
     pub active: bool,
     /// Its stable checkpoint.
     pub stable: Sequence,
-    /// What it has committed.
+    /// Its last committed sequence number.
     pub committed: Sequence,
     /// The end of its history.
     pub last: Sequence,
@@ -273,7 +273,7 @@ pub enum Message {
     Wishes(Vec<(NodeId, Wish)>),
     /// For the term's leader.
     Vote(Arc<Vote>),
-    /// The leader's first message of a term, from a node that has it.
+    /// The proof that starts a term. Any peer may forward it.
     Lead(Arc<Lead>),
     /// A signed vote for a checkpoint.
     Checkpoint(Box<(Sealed, Signature)>),
@@ -284,7 +284,7 @@ pub enum Message {
     Decided(Box<Decided>),
     /// Answers a status report if the links are pruned.
     Stable(Box<Stable>),
-    /// Asks for the links after a place that lead to this history.
+    /// Asks for the links after `after` that lead to this history.
     FetchLinks {
         /// Its chain hash.
         hash: Hash256,

@@ -82,46 +82,46 @@ pub struct Rounds<R: Rules = AllOn> {
     quorum: Byzantine,
 
     term: Term,
-    /// Whether it knows how the term began; the first one begins by itself.
+    /// Whether it has the proof that started the term. The first term needs none.
     active: bool,
-    /// Whether its history is the one that the term goes on from.
+    /// Whether it has the history from which the term continues.
     rooted: bool,
     lead: Option<Arc<Lead>>,
     /// The highest term that it wishes for.
     wished: Term,
     ballots: Ballots,
-    /// The history that this term goes on from, where its links are not here.
+    /// The hash of the history from which the term continues, while its links are being fetched.
     fetching: Option<Hash256>,
-    /// Whether it acknowledges, votes and leads no more, for good.
+    /// Whether it has stopped acknowledging, voting and leading for good.
     stopped: bool,
-    /// What it has said that it holds, once it has stopped.
+    /// Its stop statement, once it has stopped.
     statement: Option<Arc<Stop>>,
     /// Whether another protocol has taken over.
     retired: bool,
-    /// Who never leads.
+    /// The convicted replicas, which never lead.
     convicted: Vec<NodeId>,
-    /// The state that its epoch begins with, in the epoch's first era.
+    /// The epoch's initial checkpoint, in the epoch's first era.
     root: Option<Arc<Stable>>,
-    /// Where the epoch has ended, and who votes in the next.
+    /// The last sequence number and the next members, if the epoch has ended.
     ended: Option<(Sequence, Membership)>,
-    /// Whether changes of voters wait for calm.
+    /// Whether membership changes wait until the threat passes.
     holds_changes: bool,
 
     chain: Chain,
     accepted: Option<Mark>,
     prepared: Option<Arc<Prepared>>,
     tally: Tally,
-    /// The leader's own acknowledgements that are on their way to the disk.
+    /// The leader's own acknowledgements that are not durable yet.
     own_acks: VecDeque<(Ticket, Ack)>,
-    /// The leader's links that are not sent yet, and whether it has anything to say.
+    /// The leader's unsent links, and whether an append is due.
     unsent: Vec<Arc<ChainLink>>,
     has_news: bool,
-    /// The newest certificates that it has told all.
+    /// The marks of the last prepare and commit certificates that it has broadcast.
     told: (Option<Mark>, Option<Mark>),
 
     committed: Sequence,
     commit: Option<Arc<Committed>>,
-    /// The same, as far back as links are held.
+    /// The commit certificates of the links in memory.
     commits: VecDeque<Arc<Committed>>,
 
     stable: Option<Arc<Stable>>,
@@ -164,7 +164,7 @@ impl<R: Rules> Rounds<R> {
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
-            // Who is convicted is the hybrid's matter.
+            // The hybrid handles convictions.
             Input::Convicted(_)
             | Input::TakeSnapshot
             | Input::Reconfigure(_)
@@ -174,7 +174,7 @@ impl<R: Rules> Rounds<R> {
         self.follow_up(now, out);
     }
 
-    /// When it wants to be woken: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
+    /// The time of its next timer: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         self.kernel.signer.is_some().then(|| self.timers.next())
@@ -196,13 +196,13 @@ impl<R: Rules> Rounds<R> {
         self.term
     }
 
-    /// The last place whose entries are in its log.
+    /// The last sequence number whose entries are in its log.
     #[must_use]
     pub fn committed(&self) -> Sequence {
         self.committed
     }
 
-    /// The proof of that, where it is a certificate of this instance.
+    /// Its newest commit certificate in this instance, if any.
     #[must_use]
     pub fn proof(&self) -> Option<&Arc<Committed>> {
         self.commit.as_ref()
@@ -224,7 +224,7 @@ impl<R: Rules> Rounds<R> {
         self.active && !self.is_silent() && self.leader() == Some(self.kernel.id)
     }
 
-    /// Whether it acknowledges, votes and leads no more.
+    /// Whether it has stopped acknowledging, voting and leading.
     fn is_silent(&self) -> bool {
         self.stopped && self.on(Rule::HybridStopEndsAcks)
     }
@@ -250,7 +250,7 @@ impl<R: Rules> Rounds<R> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
-    /// The write that a promise waits for; none where the laboratory has switched this guard off.
+    /// The write that a promise waits for. `None` if the laboratory has switched this rule off.
     fn promise_of(&self, rule: Rule) -> Option<Ticket> {
         if self.on(rule) { self.kernel.persist.promise() } else { None }
     }
@@ -265,7 +265,7 @@ impl<R: Rules> Rounds<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// Clients' requests. A follower that gets one passes it on: its client has not heard from the leader.
+    /// Handles client requests. A follower relays them, because their client has not heard from the leader.
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
@@ -301,7 +301,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// What every step ends with. For an immediate executor more may follow from that.
+    /// Ends every step. With an immediate executor, it repeats while completed work allows more.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
             self.snapshots.restore_ready(&mut self.kernel, out);

@@ -1,4 +1,4 @@
-//! What does a replica of the two rounds write besides its log? Shared with others: [`crate::replica::persist`].
+//! The hard state in the writes of the two rounds. [`crate::replica::persist`] has the shared part.
 //!
 //! A message that promises something waits for the newest write of its replica,
 //! as in PBFT.
@@ -13,12 +13,12 @@ use crate::types::Sequence;
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// A number has changed.
+    /// Forces a write of the fields that every write repeats.
     pub(super) fn number(&mut self) {
         self.hard();
     }
 
-    /// Links after this place go, but for those that are kept aside.
+    /// Truncates the links after `after`, and stores those that are kept aside.
     pub(super) fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>) {
         let hard = self.hard();
         hard.links.retain(|link| link.sequence() <= after);

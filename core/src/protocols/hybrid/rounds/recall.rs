@@ -75,13 +75,13 @@ impl<R: Rules> Rounds<R> {
         replica
     }
 
-    /// Another protocol has had all of the log applied, or a state is on its way that takes its place.
+    /// Treats the whole log as applied: another protocol has applied it, or a snapshot will replace it.
     pub fn resume(&mut self) {
         let last = self.kernel.log.last_index();
         (self.kernel.apply_asked, self.kernel.applied) = (last, last);
     }
 
-    /// Takes up the links, the certificates and the checkpoint that the store holds.
+    /// Restores the links, the certificates and the checkpoint from the store.
     fn recall(&mut self, image: &DiskImage<HardState>) {
         let low = self.low();
         if let Some(commit) = self.commit.clone().filter(|commit| self.chain.contains(&commit.mark)) {
@@ -95,7 +95,7 @@ impl<R: Rules> Rounds<R> {
                 Some(snapshot) => {
                     self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) })
                 }
-                // Its state is made again once the log is applied up to there.
+                // The replica takes the snapshot again once it has applied the log up to the checkpoint.
                 None => self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash: chain }, None),
             }
         }
@@ -114,7 +114,7 @@ impl<R: Rules> Rounds<R> {
     }
 }
 
-/// The history that the store holds: after the stable checkpoint, or after what is committed where that is less.
+/// The stored history. It starts after the stable checkpoint, or after the commit point if that is lower.
 fn chain(hard: &HardState) -> Chain {
     let stable = hard.stable.as_ref().filter(|stable| stable.proof.checkpoint.sequence <= hard.committed);
     let (base, hash) = match stable {

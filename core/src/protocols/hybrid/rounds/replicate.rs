@@ -23,7 +23,7 @@ use crate::replica::{Batch, Bundle};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Wall};
 
-/// Acknowledgements of the leader's term that are of use still.
+/// The recent acknowledgements of the leader's term.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally(Vec<(NodeId, Ack)>);
 
@@ -32,7 +32,7 @@ impl Tally {
         self.0.clear();
     }
 
-    /// Takes one; of each voter the last `limit` are kept.
+    /// Adds an acknowledgement. Keeps the last `limit` of each voter.
     fn put(&mut self, by: NodeId, ack: Ack, limit: usize) {
         if self.0.iter().any(|(voter, known)| *voter == by && *known == ack) {
             return;
@@ -45,7 +45,7 @@ impl Tally {
         }
     }
 
-    /// One acknowledgement of each voter that fits, by voter.
+    /// One matching acknowledgement per voter, sorted by voter.
     fn matching(&self, fits: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
         let mut list: Vec<(NodeId, Ack)> = Vec::new();
         for (voter, ack) in self.0.iter().filter(|(_, ack)| fits(ack)) {
@@ -56,7 +56,7 @@ impl Tally {
         list
     }
 
-    /// All of them, with who gave them.
+    /// All acknowledgements with their voters.
     pub(super) fn all(&self) -> impl Iterator<Item = &(NodeId, Ack)> {
         self.0.iter()
     }
@@ -68,7 +68,7 @@ impl Tally {
 }
 
 impl<R: Rules> Rounds<R> {
-    /// The leader puts what waits behind its history, as far as pipeline and window let it.
+    /// The leader proposes pending requests while the pipeline and the window allow it.
     pub(super) fn propose_ready(&mut self, now: Now, out: &mut Effects) {
         if !self.leads() || !self.rooted {
             return;
@@ -83,7 +83,7 @@ impl<R: Rules> Rounds<R> {
         self.tell_ready(out);
     }
 
-    /// Whether something waits for a place that may have one now.
+    /// Whether a pending request is neither proposed nor held back.
     fn has_unproposed(&self) -> bool {
         self.kernel.pool.has_unproposed_but(|bundle| self.holds(bundle))
     }
@@ -117,7 +117,7 @@ impl<R: Rules> Rounds<R> {
         self.has_news = true;
     }
 
-    /// A link follows the history, and will be durable with the step's write.
+    /// Appends a link to the history and to the step's write.
     fn push(&mut self, link: Arc<ChainLink>) {
         for bundle in link.batch().bundles() {
             self.kernel.pool.mark(&bundle.hash());
@@ -127,7 +127,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Says what is new, once a step: links, certificates, and that the leader has all of it.
+    /// Broadcasts new links and certificates with the leader's acknowledgement, once per step.
     fn tell_ready(&mut self, out: &mut Effects) {
         while std::mem::take(&mut self.has_news) {
             let Some(ack) = self.acknowledge(self.tip()) else { return };
@@ -163,7 +163,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Says all that it has said, to those that may have missed it.
+    /// Repeats the leader's acknowledgement and certificates. A single receiver also gets the links that it lacks.
     pub(super) fn heartbeat(&mut self, to: Option<(NodeId, Sequence)>, out: &mut Effects) {
         let Some(ack) = self.acknowledge(self.tip()) else { return };
         let links = match to {
@@ -179,8 +179,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// This replica's acknowledgement of a part of its history, where it may give one: it has acknowledged nothing else
-    /// there in this term. What it says is durable with the step's write, and so is the certificate that it names.
+    /// Signs an acknowledgement of a prefix of the history, unless this replica has acknowledged a conflicting one in
+    /// this term. The step's write makes the acknowledgement and the certificate that it names durable.
     fn acknowledge(&mut self, mark: Mark) -> Option<Ack> {
         let signer = self
             .kernel
@@ -229,7 +229,7 @@ impl<R: Rules> Rounds<R> {
             self.take_committed(from, committed, out);
         }
         if !took || !self.chain.contains(&mark) {
-            // A link before these is missing, or the leader has said something else before.
+            // An earlier link is missing, or the leader has equivocated.
             return self.timers.hurry(now);
         }
         if let Some(ack) = self.acknowledge(mark) {
@@ -238,15 +238,14 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Takes a link of the term's leader. Returns false where it cannot stand in this replica's history.
+    /// Accepts a link from the term's leader. Returns false if it does not fit this replica's history.
     fn take_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let (term, sequence) = (self.term, link.sequence());
         let refused = |reason| Event::LinkRefused { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {
-                // Two histories of one leader in one term: it lies, and a node that has both acknowledgements can show
-                // it.
+                // The leader has sent two histories in one term. A node with both acknowledgements can prove the lie.
                 if sequence > self.committed {
                     out.note(|| refused(Refusal::OtherHash { accepted }));
                 }
@@ -278,7 +277,7 @@ impl<R: Rules> Rounds<R> {
         true
     }
 
-    /// Whether a leader may have made the batch, as far as it shows by itself.
+    /// Whether the batch is well formed and within the size limits.
     fn fits(&self, batch: &Batch) -> bool {
         let settings = &self.config.settings;
         let is_small = batch.len() as u64 <= u64::from(settings.max_batch_requests)
@@ -286,7 +285,7 @@ impl<R: Rules> Rounds<R> {
         batch.is_well_formed() && (batch.bundles().len() <= 1 || is_small)
     }
 
-    /// Whether a stamp is believed that follows the history. The first of all has nothing to follow.
+    /// Whether a stamp is valid after the history. The very first stamp is checked against the clock alone.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
         let tolerance = &self.config.settings.tolerance;
         match self.tip_time() {
@@ -305,7 +304,7 @@ impl<R: Rules> Rounds<R> {
         self.tally(from, ack, out);
     }
 
-    /// Counts an acknowledgement: for what it has, and for what it names.
+    /// Counts an acknowledgement towards a prepare certificate and a commit certificate.
     fn tally(&mut self, by: NodeId, ack: Ack, out: &mut Effects) {
         self.tally.put(by, ack, 2 * self.config.settings.pipeline as usize + 4);
         let enough = |quorum: &crate::quorum::Byzantine, acks: &[(NodeId, Ack)]| {
@@ -332,7 +331,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Takes a certificate of another node.
+    /// Handles a peer's prepare certificate.
     pub(super) fn take_prepared(&mut self, from: NodeId, prepared: Arc<Prepared>, out: &mut Effects) {
         if prepared.mark.term > self.term || !prepared.is_enough(&self.quorum) {
             return self.ignore(from, Ignored::Malformed, out);
@@ -340,12 +339,12 @@ impl<R: Rules> Rounds<R> {
         self.adopt_prepared(prepared, out);
     }
 
-    /// Holds a verified certificate from here on, where it is higher than its own.
+    /// Stores a verified certificate if it is higher than this replica's own.
     pub(super) fn adopt_prepared(&mut self, prepared: Arc<Prepared>, out: &mut Effects) {
         let mark = prepared.mark;
         let is_known = self.prepared.as_ref().is_some_and(|known| known.mark.rank() >= mark.rank());
         if is_known || self.is_silent() {
-            // What it holds it has said.
+            // A stopped replica has already reported its certificate, which must not change.
             return;
         }
         out.note(|| {
@@ -359,7 +358,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Takes a commit certificate of another node.
+    /// Handles a peer's commit certificate.
     pub(super) fn take_committed(&mut self, from: NodeId, committed: Arc<Committed>, out: &mut Effects) {
         if committed.mark.sequence <= self.committed {
             return;
@@ -372,7 +371,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// What this certificate covers is committed, and in this replica's history.
+    /// Commits and executes the history that this certificate covers. The replica must have that history.
     pub(super) fn commit(&mut self, committed: &Arc<Committed>, out: &mut Effects) {
         let mark = committed.mark;
         if mark.sequence <= self.committed {
@@ -388,7 +387,7 @@ impl<R: Rules> Rounds<R> {
         self.execute_through(mark.sequence, out);
     }
 
-    /// Removes all links after this place.
+    /// Removes the links after this sequence number.
     pub(super) fn truncate(&mut self, after: u64) {
         let after = Sequence(after);
         if after >= self.chain.last() {

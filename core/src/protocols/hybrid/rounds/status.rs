@@ -17,20 +17,20 @@ use crate::types::{LogIndex, NodeId, Sequence, Term};
 /// The status shows at most this many of the newest sequence numbers.
 const SHOWN: usize = 16;
 
-/// One place in its history.
+/// One link of a replica's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LinkStatus {
     /// Its sequence number.
     pub sequence: Sequence,
-    /// The digest of the history up to here: what acknowledgements are for.
+    /// The hash of the history up to here, which acknowledgements cover.
     #[serde(default)]
     pub hash: Option<Hash256>,
     /// How many requests it holds.
     pub requests: u64,
-    /// Who has acknowledged the history up to here, as far as it knows: the leader counts them, others learn it from
-    /// a certificate. An acknowledgement of a later place covers this one.
+    /// The replicas known to have acknowledged the history up to here or further. The leader counts them, and the
+    /// others learn them from a certificate.
     pub acknowledged: Vec<NodeId>,
-    /// Who has named a prepare certificate that covers it, as far as it knows.
+    /// The replicas known to have named a prepare certificate that covers it.
     pub named: Vec<NodeId>,
     /// Whether it holds a prepare certificate that covers it.
     pub prepared: bool,
@@ -43,23 +43,23 @@ pub struct LinkStatus {
 pub struct Replica {
     /// Its term within the instance.
     pub term: Term,
-    /// Whether it knows how the term began.
+    /// Whether it has the proof that started the term.
     pub active: bool,
-    /// The term that it wishes for, where that is a later one.
+    /// The later term that it wishes for, if any.
     pub wishes: Option<Term>,
     /// Its stable checkpoint.
     pub stable: Sequence,
-    /// The last place that is committed.
+    /// The last committed sequence number.
     pub committed: Sequence,
     /// Its highest prepare certificate: the first round is over up to there.
     pub prepared: Option<(Term, Sequence)>,
     /// The end of its history.
     pub last: Sequence,
-    /// Requests that wait.
+    /// The number of pending requests.
     pub waiting: u64,
     /// Whether it has stopped for good.
     pub stopped: bool,
-    /// What follows the stable checkpoint.
+    /// The newest links after the stable checkpoint.
     #[serde(default)]
     pub links: Vec<LinkStatus>,
 }

@@ -20,7 +20,7 @@ use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
 
-/// By the voters' places: the highest wish of each, and the newest vote.
+/// Each voter's highest wish and newest vote, indexed like the voters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ballots {
     wishes: Vec<Option<Wish>>,
@@ -46,7 +46,7 @@ impl Ballots {
         }
     }
 
-    /// The highest term that so many wish for, or one above it.
+    /// The highest term such that `needed` voters wish for it or a later one.
     fn wished_by(&self, needed: u32) -> Option<Term> {
         let mut terms: Vec<Term> = self.wishes.iter().flatten().map(|wish| wish.term).collect();
         crate::few::sort(&mut terms, |a, b| a > b);
@@ -75,7 +75,7 @@ impl<R: Rules> Rounds<R> {
         around.find(|voter| !excluded(voter)).copied().or(Some(turn))
     }
 
-    /// Where the history of this term goes on from: the highest certificate that its votes show.
+    /// The history from which this term continues: the highest certificate among its votes.
     pub(super) fn start(&self) -> Option<Mark> {
         let lead = self.lead.as_ref().filter(|lead| lead.term == self.term)?;
         lead.start().map(|prepared| prepared.mark).filter(|_| self.on(Rule::HybridGoesOnFromHighest))
@@ -95,7 +95,7 @@ impl<R: Rules> Rounds<R> {
         self.adopt_wished(now, out);
     }
 
-    /// Tells its own wish, and those of others that it has heard of.
+    /// Broadcasts this replica's wish and those that it has received.
     pub(super) fn say_wishes(&mut self, out: &mut Effects) {
         let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
         let voters = self.quorum.voters();
@@ -128,7 +128,7 @@ impl<R: Rules> Rounds<R> {
         self.adopt_wished(now, out);
     }
 
-    /// f+1 wish for a higher term: one of them is honest.
+    /// Adopts a higher term that f+1 replicas wish for. At least one of them is honest.
     fn adopt_wished(&mut self, now: Now, out: &mut Effects) {
         let needed = if self.on(Rule::HybridWishesOfSeveral) { self.quorum.one_honest() } else { 1 };
         let Some(term) = self.ballots.wished_by(needed).filter(|term| *term > self.term) else { return };
@@ -138,7 +138,7 @@ impl<R: Rules> Rounds<R> {
         self.cast_vote(now, out);
     }
 
-    /// Takes part in no term before this one any more.
+    /// Adopts this term and leaves all earlier ones.
     fn adopt(&mut self, term: Term, out: &mut Effects) {
         let from = std::mem::replace(&mut self.term, term);
         (self.active, self.rooted, self.has_news) = (false, false, false);
@@ -152,8 +152,8 @@ impl<R: Rules> Rounds<R> {
         out.note(|| Event::TermAdopted { from, to: term }.into());
     }
 
-    /// Its one vote of the term. That it has left all terms before is durable before the vote leaves: a replica that
-    /// forgot it could acknowledge there what its vote does not show.
+    /// Casts this replica's one vote of the term. The term is durable before the vote is sent; otherwise the replica
+    /// could restart in an older term and acknowledge a history that its vote omits.
     pub(super) fn cast_vote(&mut self, now: Now, out: &mut Effects) {
         let (Some(signer), Some(leader)) = (self.kernel.signer.clone(), self.leader()) else { return };
         if self.active || self.is_silent() {
@@ -181,7 +181,7 @@ impl<R: Rules> Rounds<R> {
         self.count_vote(now, Arc::clone(vote), out);
     }
 
-    /// A quorum has voted for the term whose turn is this replica's.
+    /// Counts a vote. With a quorum for a term that this replica leads, it starts that term.
     fn count_vote(&mut self, now: Now, vote: Arc<Vote>, out: &mut Effects) {
         let (term, from, voters) = (vote.term, vote.by, self.quorum.voters().len());
         let Some(place) = self.place_of(from) else { return };
@@ -200,7 +200,7 @@ impl<R: Rules> Rounds<R> {
         self.broadcast(&Message::Lead(lead), self.kernel.persist.promise(), out);
     }
 
-    /// The leader's first message, no matter which peer brings it: a quorum has voted for this term.
+    /// Handles the proof that a quorum has voted for a term. Any peer may forward it.
     pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<Lead>, out: &mut Effects) {
         if lead.term < self.term || (lead.term == self.term && self.active) || self.is_silent() {
             return self.ignore(from, Ignored::OldTerm, out);
@@ -229,8 +229,8 @@ impl<R: Rules> Rounds<R> {
         self.root(now, out);
     }
 
-    /// Makes its history the one that the term goes on from: what is above the highest certificate is truncated, and
-    /// nothing else.
+    /// Aligns the history with the one from which the term continues. Truncates only what lies beyond the highest
+    /// certificate.
     pub(super) fn root(&mut self, now: Now, out: &mut Effects) {
         if !self.active || self.rooted || self.is_silent() {
             return;
@@ -262,7 +262,7 @@ impl<R: Rules> Rounds<R> {
         self.timers.hurry(now);
     }
 
-    /// Whether these links continue what is committed here.
+    /// Whether these links continue the committed history.
     pub(super) fn continues(&self, path: &[Arc<ChainLink>]) -> bool {
         path.first().is_some_and(|first| self.chain.hash_at(self.committed) == Some(first.previous()))
     }
@@ -289,8 +289,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Asks for the links that lead to the history that this term goes on from: a node that has acknowledged it has
-    /// them.
+    /// Asks for the links of the history from which this term continues. A node that has acknowledged it has them.
     pub(super) fn fetch_links(&self, out: &mut Effects) {
         if let Some(hash) = self.fetching {
             self.broadcast(&Message::FetchLinks { hash, after: self.committed }, None, out);

@@ -31,7 +31,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Sets the timers as the step has left things.
+    /// Updates the timers at the end of a step.
     pub(super) fn tend_timers(&mut self, now: Now) {
         self.tend_request_timer(now);
         let received = self.snapshots.received();
@@ -48,7 +48,7 @@ impl<R: Rules> Rounds<R> {
         if self.timers.awaited.take_if(is_done).is_some() {
             (self.timers.attempts, self.timers.request) = (0, None);
         } else if self.committed > self.progress.3 && !self.on(Rule::HybridTimerOfOneRequest) {
-            // Were any execution enough, a leader could leave one client's requests out for ever.
+            // If any execution reset the timer, a leader could starve one client forever.
             self.timers.request = None;
         }
         let oldest = self.kernel.pool.waiting().find(|bundle| !self.holds(bundle)).map(|bundle| bundle.hash());
@@ -56,14 +56,14 @@ impl<R: Rules> Rounds<R> {
             (self.timers.request, self.timers.awaited) = (None, None);
         }
         if self.is_over() || (oldest.is_none() && !self.kernel.pool.is_empty()) {
-            // What waits does so for the next epoch, or for calm.
+            // The pending requests wait for the next epoch, or until the threat passes.
             self.timers.attempts = 0;
         }
         if self.is_over() {
             return;
         }
         if self.wished > self.term || self.is_silent() || (self.active && oldest.is_none()) {
-            // It has said what it wishes, or has nothing to wish for.
+            // It has already wished, has stopped, or waits for nothing.
             self.timers.request = None;
             return;
         }
@@ -73,7 +73,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// What the timer runs for.
+    /// The bundle that the timer runs for.
     fn awaited(&self) -> Option<&Arc<Bundle>> {
         self.kernel.pool.get(&self.timers.awaited?)
     }
@@ -87,7 +87,7 @@ impl<R: Rules> Rounds<R> {
         if is_of_change { 0 } else { attempts }
     }
 
-    /// Whether the leader should let log time pass now: something expires, or its clock is a whole jump ahead.
+    /// The leader proposes a tick if something expires, or if its clock is a whole jump ahead of log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let has_none = self.kernel.pool.waiting().all(|bundle| self.holds(bundle));
         let calm = self.chain.last() == self.committed && has_none && self.may_propose();
