@@ -1,4 +1,4 @@
-//! How do model, source and components come together?
+//! The root component, which connects the model, the source and the components.
 //!
 //! The application holds the model, passes actions to its reducer and executes the effects. During playback it requests
 //! one frame after another; while paused, nothing runs. `address` handles links, and `caption` the line below the
@@ -33,13 +33,13 @@ mod address;
 mod caption;
 mod files;
 
-/// Where the theme is kept between visits; `index.html` reads it.
+/// The storage key of the theme. `index.html` reads it too.
 const THEME: &str = "quorumscope.theme";
 
-/// Where it is kept how far the learner is in each lesson.
+/// The storage key of the learner's progress in each lesson.
 const PROGRESS: &str = "quorumscope.lessons";
 
-/// Whether the system asks for less motion.
+/// The media query for reduced motion.
 const LESS_MOTION: &str = "(prefers-reduced-motion: reduce)";
 
 fn pace(still: bool) -> Pace {
@@ -53,7 +53,7 @@ pub struct App {
     on: Callback<Action>,
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
-    /// The file that is read.
+    /// Identifies the file that is being read.
     turn: files::Turn,
     ring: NodeRef,
     strip: NodeRef,
@@ -69,48 +69,48 @@ pub struct App {
     /// The dialog that has the focus.
     dialog: Option<Sheet>,
     address: address::Address,
-    /// What takes the focus once it is drawn.
+    /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
-    /// Whether the answer to a question is to be scrolled to.
+    /// Whether to scroll to a question's answer after the next render.
     answered: bool,
     keys: Option<Keys>,
     focus: js::focus::Focus,
     frames: FrameTimes,
     ticking: bool,
     last_frame: Option<f64>,
-    /// The passing line that was seen last, and how many there were.
+    /// The last notice, and the number of notices so far.
     noticed: (Option<Notice>, u32),
 }
 
-/// What happens to the application.
+/// The messages of the application.
 pub enum Message {
-    /// For the reducer.
+    /// An action for the reducer.
     Action(Action),
     /// A frame is due.
     Frame(f64),
     /// A key was pressed.
     Key(KeyboardEvent),
-    /// The ring has another size.
+    /// The ring was resized.
     RingSize(Size),
-    /// The timeline has another width.
+    /// The timeline was resized.
     StripSize(Size),
-    /// The stage has another width.
+    /// The stage was resized.
     StageSize(Size),
-    /// The window has another size.
+    /// The window was resized.
     WindowSize(Size),
-    /// The passing line of this number has been there long enough.
+    /// The notice with this number has timed out.
     Forget(u32),
-    /// The address names something else.
+    /// The address has changed.
     Address,
-    /// The address is to name what is seen.
+    /// It is time to write the current state to the address.
     WriteAddress,
     /// The user has supplied a file.
     File(web_sys::File),
-    /// It was read.
+    /// The file has been read.
     Read(files::Turn, Result<Trace, String>),
-    /// Another seed is wanted: this one, or the next.
+    /// Runs the scenario with this seed, or with the next.
     Reseed(Option<u64>),
-    /// Less motion is asked for, or no longer.
+    /// The preference for reduced motion has changed.
     Still(bool),
 }
 
@@ -182,7 +182,7 @@ impl Component for App {
                 self.last_frame = Some(now);
                 self.act(context, Action::Frame(elapsed));
             }
-            // In a dialog Escape closes that.
+            // In a dialog, Escape closes the dialog instead.
             Message::Key(event)
                 if event.key() == "Escape"
                     && dialog(self.model.sheet).is_none()
@@ -218,7 +218,7 @@ impl Component for App {
             }
         }
         self.model.has_two = self.room().has_two();
-        // What has room beside the stage is no sheet that could be closed.
+        // A panel that fits beside the stage is no sheet, and cannot be closed.
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.let_pass(context);
         self.keep_address(context);
@@ -321,7 +321,7 @@ impl Component for App {
             js::bring_into_view("[role=option][aria-selected=true]");
         }
         self.focus.restore();
-        // The ring's box comes and goes with the views; one watch is kept for the newest.
+        // The ring's box exists only in some views, so its size watch is made anew each time.
         if !self.model.shown_views().has_picture() {
             self.ring_watch = None;
         } else if self.ring_watch.is_none() {
@@ -345,7 +345,7 @@ impl App {
         if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) {
             self.leave_in_history();
         }
-        // Where the inspector is a sheet, who taps a node or an entry of a log wants to see it. A hall looks at the stage.
+        // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
         let picture = self.model.shown_views().has_picture();
         let wanted = matches!(action, Action::Select(Some(Selection::Node(_)))) && picture
             || matches!(action, Action::Select(Some(Selection::Entry(..))));
@@ -372,7 +372,7 @@ impl App {
         self.model.notice = Some(Notice { text, bad, undo: false });
     }
 
-    /// Asks for a frame while time passes, one at a time.
+    /// Requests the next frame during playback, one at a time.
     fn tick(&mut self, context: &Context<Self>) {
         if !self.model.playing {
             self.last_frame = None;
@@ -395,7 +395,7 @@ impl App {
         Room::new(self.window, self.model.lecture)
     }
 
-    /// Whether this panel comes over the stage, as there is no room beside it.
+    /// Whether this panel covers the stage, because there is no room beside it.
     fn is_sheet(&self, sheet: Sheet) -> bool {
         match sheet {
             Sheet::Lesson => self.room().is_snug(),
@@ -404,7 +404,7 @@ impl App {
         }
     }
 
-    /// Places everything anew where the size or the members changed.
+    /// Recomputes the layout if the size or the members have changed.
     fn lay_out(&mut self) {
         let view = &self.model.cursor.view;
         let wanted = (view.nodes.len(), view.clients.len(), self.ring_size);
@@ -416,15 +416,15 @@ impl App {
         }
     }
 
-    /// How wide logs and grids may be, in their own pixels: for a hall the style sheet enlarges them once more, and logs
-    /// that have the stage to themselves.
+    /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
+    /// enlarges logs that fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
         let is_large = self.model.shown_views() == Views::Log && !self.room().is_phone();
         self.stage_width / if self.model.lecture || is_large { ENLARGED } else { 1.0 }
     }
 
-    /// Covers everything until a key or a click brings it back.
+    /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
     }
@@ -485,7 +485,7 @@ impl App {
         part(ChecksProps { view, expectations, verdicts, computing, offers: self.model.offered() }, checks)
     }
 
-    /// Closes a sheet; seen only where panels are sheets.
+    /// The button that closes a sheet. It is visible only if panels are sheets.
     fn sheet_close(&self) -> Html {
         html! {
             <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={emits(&self.on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>

@@ -1,6 +1,6 @@
-//! How does the page hold a scenario?
+//! A scenario as the page holds it.
 //!
-//! Parsed once, with its text beside it: the worker and trace files take the text, and everything else reads the value.
+//! The page parses it once and keeps the text. The worker and trace files use the text, and everything else the value.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
 
 use crate::model::speed::{Speed, latency};
 
-/// The end of a run that leaves time to go on by hand.
+/// The end of a prolonged run. It leaves time to continue by hand.
 const LONG: Time = Time(600_000_000);
 
 /// A scenario with its canonical text. A live cluster has an empty one. A text that cannot be read stays as it is.
@@ -95,7 +95,7 @@ impl Document {
         off.iter().map(|rule| rule.name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// The same with time to go on by hand after its last step.
+    /// The same scenario with time to continue by hand after its last step.
     pub fn prolonged(&self) -> Self {
         self.edited(&|scenario| scenario.until = scenario.until.max(LONG)).unwrap_or_else(|| self.clone())
     }
@@ -105,7 +105,7 @@ impl Document {
         self.prolonged().edited(&|scenario| scenario.expect.clear()).unwrap_or_else(|| self.clone())
     }
 
-    /// The same with this seed, or the next.
+    /// The same scenario with this seed, or the next.
     pub fn reseeded(&self, seed: Option<u64>) -> Option<Self> {
         self.edited(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))
     }

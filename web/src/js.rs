@@ -1,8 +1,7 @@
-//! Where does the page touch the browser?
+//! The page's interface to the browser.
 //!
-//! Every value of JavaScript is converted here; the rest of the crate is Rust.
-//! What a browser refuses (no storage, no clipboard) is answered with `None` or
-//! false, never with a panic: the page works without.
+//! All JavaScript values are converted here; the rest of the crate is Rust. If the browser refuses something (storage,
+//! clipboard), a function returns `None` or false and never panics: the page works without it.
 
 use core::cell::RefCell;
 use std::rc::Rc;
@@ -40,7 +39,7 @@ pub fn next_frame(callback: impl FnOnce(f64) + 'static) {
     }
 }
 
-/// Calls back once, after so many milliseconds.
+/// Calls back once, after this many milliseconds.
 pub fn after(milliseconds: i32, callback: impl FnOnce() + 'static) {
     let closure = Closure::once_into_js(callback);
     if let Some(window) = window() {
@@ -68,15 +67,15 @@ pub fn watch_media(query: &str, callback: impl Fn(bool) + 'static) {
 pub fn watch_fragment(callback: impl Fn() + 'static) {
     let closure = Closure::<dyn FnMut()>::new(callback).into_js_value();
     if let Some(window) = window() {
-        // A browser that cannot listen opens links after a reload, as before.
+        // Without the listener, links open only after a reload.
         let _ = window.add_event_listener_with_callback("hashchange", closure.unchecked_ref());
     }
 }
 
-/// Opens the page anew, with the address that it has now.
+/// Reloads the page with its current address.
 pub fn reload() {
     if let Some(window) = window() {
-        // Where it is forbidden, the page stays as it is.
+        // If reloading is forbidden, the page stays as it is.
         let _ = window.location().reload();
     }
 }
@@ -97,12 +96,12 @@ fn find(selector: &str) -> Option<Element> {
     window()?.document()?.query_selector(selector).ok()?
 }
 
-/// What has the focus.
+/// The focused element.
 fn active() -> Option<Element> {
     window()?.document()?.active_element()
 }
 
-/// Takes the focus away from a field or a list that has it, so that keys go to the page again. False where none has it.
+/// Blurs the focused element if it has one of these tags, so that keys go to the page again. Returns whether it did.
 pub fn leave_field(tags: &[&str]) -> bool {
     let field = active().filter(|active| tags.contains(&active.tag_name().as_str()));
     let Some(field) = field.and_then(|active| active.dyn_into::<HtmlElement>().ok()) else { return false };
@@ -117,13 +116,13 @@ pub fn set_root_attribute(name: &str, value: &str) {
     }
 }
 
-/// What was kept under a name in an earlier visit.
+/// The value that an earlier visit stored under this name.
 #[must_use]
 pub fn kept(name: &str) -> Option<String> {
     window()?.local_storage().ok()??.get_item(name).ok()?
 }
 
-/// Keeps a value for later visits, where the browser lets us.
+/// Stores a value for later visits, if the browser allows it.
 pub fn keep(name: &str, value: &str) {
     if let Some(storage) = window().and_then(|window| window.local_storage().ok().flatten()) {
         // A full or forbidden storage only means that the next visit starts afresh.
@@ -137,7 +136,7 @@ pub fn fragment() -> String {
     window().and_then(|window| window.location().hash().ok()).unwrap_or_default()
 }
 
-/// Writes the part of the address after `#`, in the place of what the history has there or as its next entry.
+/// Writes the part of the address after `#`. With `as_another` it adds a history entry instead of replacing one.
 pub fn set_fragment(fragment: &str, as_another: bool) {
     if let Some(history) = window().and_then(|window| window.history().ok()) {
         // A sandboxed frame may forbid it; the page works without.
@@ -155,14 +154,14 @@ pub fn address() -> String {
     window().and_then(|window| window.location().href().ok()).unwrap_or_default()
 }
 
-/// Host and port that the page came from, and whether it came encrypted.
+/// The page's host and port, and whether it uses HTTPS.
 #[must_use]
 pub fn host() -> Option<(String, bool)> {
     let location = window()?.location();
     Some((location.host().ok()?, location.protocol().ok()? == "https:"))
 }
 
-/// Copies a text; calls back with whether the browser let us.
+/// Copies a text to the clipboard, and calls back with whether that succeeded.
 pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
     // Over plain http from another machine there is no clipboard.
     let clipboard = window()
@@ -178,7 +177,7 @@ pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
     }
 }
 
-/// The pressed key, where it was not meant for a field or a control of its own.
+/// The pressed key, unless the focused field or control handles it.
 #[must_use]
 pub fn free_key(event: &KeyboardEvent) -> Option<String> {
     let key = event.key();
@@ -195,7 +194,7 @@ pub fn free_key(event: &KeyboardEvent) -> Option<String> {
     (!taken).then_some(key)
 }
 
-/// Scrolls what is around the first element of this selector until it is seen, and no further.
+/// Scrolls just enough to show the first element that matches this selector.
 pub fn bring_into_view(selector: &str) {
     if let Some(element) = find(selector) {
         let options = ScrollIntoViewOptions::new();
@@ -204,7 +203,7 @@ pub fn bring_into_view(selector: &str) {
     }
 }
 
-/// The text in the field that an event is about.
+/// The value of the event's target field.
 #[must_use]
 pub fn field_text(event: &Event) -> String {
     let target = event.target();
@@ -216,7 +215,7 @@ pub fn field_text(event: &Event) -> String {
         .unwrap_or_default()
 }
 
-/// What is chosen in the list of this name in the form that an event is about; the list is set to `after`, if anything.
+/// The value of the named list in the event's form. Then sets the list to `after`, if given.
 pub fn take_choice(event: &Event, name: &str, after: Option<&str>) -> String {
     let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
     let list = form.and_then(|form| form.query_selector(&format!("[data-testid=\"{name}\"]")).ok().flatten());
@@ -260,7 +259,7 @@ pub fn focus(selector: &str) {
 /// Calls back with every event of these kinds before anything else gets it, for as long as the page lives.
 fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
     let Some(document) = window().and_then(|window| window.document()) else { return };
-    // What is done for one event may cause the next: the listener has to be called within itself.
+    // Handling one event may fire the next, so the listener must be re-entrant.
     let listener = Closure::<dyn Fn(Event)>::new(callback).into_js_value();
     for kind in kinds {
         // If the listener fails, glossary terms show as plain text, and each is a tab stop.
@@ -268,24 +267,24 @@ fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
     }
 }
 
-/// The element of this selector that an event happened in. Events are handled at the root of the page, so that the
-/// event's own "current target" is the root and not what a component listens on.
+/// The closest element around the event's target that matches this selector. Events are handled at the root of the
+/// page, so the event's "current target" is the root and not the component's element.
 fn place_of(event: &PointerEvent, selector: &str) -> Option<Element> {
     event.target()?.dyn_into::<Element>().ok()?.closest(selector).ok()?
 }
 
-/// Where a pointer is, in pixels from the upper left corner of the element of this selector that it is in. Where the page
-/// is enlarged, these are the element's own pixels, as in [`SizeWatch`].
+/// The pointer's position, in pixels from the upper left corner of the enclosing element that matches `selector`. If
+/// the page is zoomed, these are the element's own pixels, as in [`SizeWatch`].
 #[must_use]
 pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
     let element = place_of(event, selector)?;
     let rect = element.get_bounding_client_rect();
-    // Some browsers know no such width of a drawing.
+    // Some browsers report no client width for an SVG element.
     let scale = match element.client_width() {
         0 => 1.0,
         width => rect.width() / f64::from(width),
     };
-    // Browsers know parts of a pixel; `client_x` cuts them off.
+    // Browsers report fractions of a pixel, which `client_x` truncates.
     let own = |name: &str, edge: f64| {
         let place = js_sys::Reflect::get(event, &JsValue::from_str(name)).ok()?.as_f64()?;
         Some((place - edge) / scale)
@@ -293,7 +292,7 @@ pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
     Some(Point::new(own("clientX", rect.left())?, own("clientY", rect.top())?))
 }
 
-/// Keeps a drag with the element of this selector that it began in.
+/// Captures the pointer in the enclosing element that matches this selector.
 pub fn capture(event: &PointerEvent, selector: &str) {
     if let Some(element) = place_of(event, selector) {
         // A pointer that is gone already needs no capture.
@@ -359,7 +358,7 @@ pub fn release(event: &MouseEvent) {
     let Some(active) = active().filter(|_| event.detail() > 0) else { return };
     if active.tag_name() == "BUTTON" || active.has_attribute("data-keys") {
         if let Some(element) = active.dyn_ref::<HtmlElement>() {
-            // What has no focus loses none.
+            // A failed blur is harmless.
             let _ = element.blur();
         } else if let Some(element) = active.dyn_ref::<SvgElement>() {
             let _ = element.blur();
@@ -393,7 +392,7 @@ impl FrameTimes {
         }
     }
 
-    /// Hangs `__quorumscope_frames()` on the window: it returns the times and forgets them.
+    /// Publishes `__quorumscope_frames()` on the window. It returns the times and clears them.
     pub fn publish(&self) {
         let ring = Rc::clone(&self.0);
         let hook = Closure::<dyn FnMut() -> js_sys::Array>::new(move || {
@@ -412,11 +411,11 @@ impl FrameTimes {
 pub struct Touch {
     /// The term's index in the glossary; `None` if the target is not a term.
     pub word: Option<usize>,
-    /// Whether a pointer is only there: it has to rest before something follows.
+    /// Whether the pointer only hovers. It must rest before the tip appears.
     pub rests: bool,
-    /// Where a tip points at, in pixels of the window.
+    /// The tip's horizontal anchor, in pixels of the window.
     pub x: f64,
-    /// The same.
+    /// The tip's vertical anchor, in pixels from the window's top, or from its bottom if `above`.
     pub y: f64,
     /// Whether the tip appears above that point.
     pub above: bool,
@@ -450,7 +449,7 @@ pub fn watch_words(callback: Callback<Option<Touch>>) {
                 let node = target.closest("[data-node]").ok().flatten();
                 word = word.or_else(|| node?.query_selector("[data-drawn]").ok().flatten());
             }
-            // A click on a node's number is one on the node; a phone has no room for both.
+            // A click on a node's number selects the node. A phone has no room for a tip as well.
             "click" if is_drawn && (by_mouse || media("(max-width: 900px)")) => word = None,
             "pointerover" if !by_mouse => return,
             _ => {}

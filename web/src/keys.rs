@@ -1,7 +1,6 @@
-//! Which key does what?
+//! Keyboard shortcuts.
 //!
-//! Keys mean something only where no field or control has taken them. The help
-//! sheet lists them (`words::help`).
+//! A shortcut applies only if no field or control handles the key. The help sheet lists them (`words::help`).
 
 use std::collections::BTreeSet;
 
@@ -21,22 +20,22 @@ use crate::words::notice as words;
 pub enum Command {
     /// An action.
     Do(Action),
-    /// Move the focus there, in the panel that is this sheet, if it is one.
+    /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
 }
 
-/// What is next in a lesson: the question, or the way on.
+/// Selects the next control in a lesson: a choice, or the button that turns the page.
 pub const QUESTION: &str = ".choices:not(.decided) button, #turn";
 
-/// What this press means now; `None` where it is not for the page.
+/// The command for this key press; `None` if the page does not use the key.
 #[must_use]
 pub fn command(event: &KeyboardEvent, model: &Model) -> Option<Command> {
-    // Behind a blank screen something may still have the focus: it takes no key.
+    // An element behind the blank screen may still have the focus, but it must get no key.
     if model.blank {
         return meaning(&event.key(), false, model);
     }
     let key = js::free_key(event)?;
-    // A dialog has the other keys to itself: its text is scrolled with some of them.
+    // A dialog keeps the other keys, because some of them scroll its text.
     let in_dialog = model.sheet.is_some_and(Sheet::is_dialog);
     if event.alt_key() || in_dialog && !matches!(key.as_str(), "Escape" | "?") {
         return None;
@@ -60,7 +59,7 @@ fn meaning(key: &str, shift: bool, model: &Model) -> Option<Command> {
         return Some(Command::Do(Action::Blank(false)));
     }
     let action = match key {
-        // What presenters press, and what the thing in their hand sends.
+        // The keys that presenters and their remote controls use.
         "PageDown" => Action::LeadOn,
         "PageUp" => Action::PreviousMark,
         "b" | "B" | "." => Action::Blank(true),
@@ -144,7 +143,7 @@ fn escape(model: &Model) -> Action {
     }
 }
 
-/// Crash or restart, pause or resume, time out: what fits the selected node.
+/// Crashes or restarts the selected node, pauses or resumes it, or makes it time out.
 fn on_selected(key: &str, model: &Model) -> Option<Action> {
     if !model.offers.crash {
         return None;

@@ -1,7 +1,7 @@
-//! What does a link hold, and what does it open?
+//! Creates and opens share links.
 //!
-//! The lab encodes and decodes it (`scenario::share`); here it is made from the
-//! model and opened into a scenario, a moment and the views.
+//! The lab encodes and decodes links (`scenario::share`). This module builds a link from the model, and turns one into
+//! a scenario, a moment and the views.
 
 use quorumscope_lab::scenario::share::{self, Link};
 
@@ -12,28 +12,28 @@ use crate::model::selection::Views;
 use crate::scenarios::Built;
 use crate::words::notice;
 
-/// What the name of the views ends with where the run is shown to a hall.
+/// The suffix of the views' name in a link that opens in lecture mode.
 const LECTURE: &str = ", lecture";
 
-/// What an address asks for.
+/// The content of an opened link.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Opened {
     /// The scenario.
     pub scenario: Document,
-    /// Where the cursor goes.
+    /// The cursor's position.
     pub place: Option<Place>,
-    /// Which views.
+    /// The views to show.
     pub views: Views,
-    /// Whether it is shown to a hall.
+    /// Whether it opens in lecture mode.
     pub lecture: bool,
-    /// What who shared it says.
+    /// The note attached to the link.
     pub note: String,
     /// Whether another version made the link.
     pub other_engine: bool,
 }
 
 impl Opened {
-    /// A scenario that comes with the page, as a visit begins with it.
+    /// A built-in scenario, as it opens at the start of a visit.
     #[must_use]
     pub fn of(built: &Built) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl Opened {
     }
 }
 
-/// What a fragment asks for; `None` where there is none, an error in one sentence where it is broken.
+/// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
 #[must_use]
 pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     if fragment.len() < 2 {
@@ -67,7 +67,7 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     Some(opened.map_err(|error| error.to_string()))
 }
 
-/// The link for this moment, perhaps for a hall.
+/// The link to this moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
     let scenario = model.scenario.parsed()?.clone();

@@ -1,8 +1,7 @@
-//! How does the page begin?
+//! The page's entry point.
 //!
-//! The module serves two ends: in a window it is the page, in a worker the
-//! simulation beside it. Read `app` next for the page, `source` for where the
-//! records come from, `scene` for what is drawn where.
+//! The module has two roles: in a window it is the page, and in a worker it runs the simulation. Read `app` next for
+//! the page, `source` for the origin of records, and `scene` for the geometry.
 
 mod app;
 mod document;

@@ -1,17 +1,17 @@
-//! How do components know at once that nothing changed?
+//! Shared values that components compare in constant time.
 //!
-//! What is large is handed down by reference and compared by identity: the
-//! model makes a new one when it changes, so two of the same address are equal.
+//! Large values are passed by reference and compared by identity. The model makes a new one for each change, so two
+//! with the same address are equal.
 
 use core::ops::Deref;
 use std::rc::Rc;
 
-/// A value behind a counted reference that is equal to itself and its clones alone.
+/// A reference-counted value that equals only itself and its clones.
 #[derive(Debug, Default)]
 pub struct Shared<T>(Rc<T>);
 
 impl<T> Shared<T> {
-    /// A new one, equal to no other.
+    /// A new value, equal to no other.
     pub fn new(value: T) -> Self {
         Self(Rc::new(value))
     }

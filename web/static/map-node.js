@@ -10,7 +10,7 @@ export const SHAPES = {
 const LENGTHS = { voter: 252, observer: 267, edge: 258 };
 const MARKS = { crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
 const PATHS = Object.fromEntries(Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]));
-/** What the log says about a node: the sign and the colour of its badge, and its outline. */
+/** The look of each node status in the log: the sign and the colour of its badge, and its outline. */
 const STATUSES = {
   suspect: ["?", "warn", { stroke: "warn", width: 7, dash: [13, 8] }],
   down: ["↓", "bad", { fill: "stage", stroke: "faint", dash: [3, 7] }],

@@ -30,7 +30,7 @@ export function nodeWords({ kind, status, power, level, leased, leads: [cluster,
   return cluster && data ? "leads both" : cluster ? "leads cluster" : data ? "leads data" : kind;
 }
 
-/** What a copy of an agent shows beside its name. */
+/** The text beside the name of an agent's copy. */
 export function roleWords({ count, writes }, role, terse) {
   const holder = writes === "waiting" ? "waits" : terse ? "runs" : String(count);
   return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
@@ -47,7 +47,7 @@ export const notice = (text) => html`<div class="notice"><span>${sentence(text)}
 
 // The strip under the picture
 
-/** What happens after each step has been reached. */
+/** The activity that follows each step. */
 const DOINGS = {
   suspend: ({ from }) => `The leader waits until the lease of n${from} has ended.`,
   confirm: () => "No node fits, so the agent waits for one.",
@@ -101,7 +101,7 @@ export const WELCOME = html`<p>Each agent is a WebAssembly program that counts.
   <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
   <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
 
-/** `greeting` is what a scenario without words of its own says. */
+/** `greeting` is the text for a scenario that has none. */
 export function guide(state, rules, greeting) {
   const { setup, frame } = state;
   const failure = frame.violation && html`<div class="why failure"><h2>This no longer holds</h2>

@@ -34,7 +34,7 @@ export function head({ frame, selected }) {
 const written = new Map();
 let drawnAt = -Infinity;
 
-/** What each group's own log says. */
+/** One lane per group, with the state in that group's own log. */
 export function lanes({ frame }) {
   // After a jump in time the picture does not know which writes are recent.
   const now = frame.time >= drawnAt && frame.time - drawnAt < FRESH_MS ? frame.time : -Infinity;

@@ -15,7 +15,7 @@ const CALLS = {
   },
   sandbox,
   witness,
-  /** A text that is no scenario leaves the old run. */
+  /** An invalid scenario keeps the old run. */
   load(text) {
     const next = new Run(text);
     run?.free();

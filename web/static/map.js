@@ -14,7 +14,7 @@ const MAX_LAG_MS = 1000;
 const MAX_ENTRIES = 120;
 /** The log consists of blocks, so that a new entry makes the browser paint only the first. */
 const BLOCK_ENTRIES = 8;
-/** Text is slow to lay out, so the log gets only so many entries in its turn. */
+/** Text is slow to lay out, so the log gets at most this many entries per turn. */
 const TURN_ENTRIES = 2;
 /** The live region speaks at most this often. */
 const ALOUD_MS = 2000;
@@ -345,7 +345,7 @@ function select(name) {
   if (name?.[0] === "a") enqueue(() => call("runUntil", [0, 0]));
 }
 
-/** What a button does, by its id or its `data-do`. */
+/** The command of each button, by its id or its `data-do`. */
 const COMMANDS = {
   play() {
     const wasRunning = isRunning();
@@ -401,7 +401,7 @@ const COMMANDS = {
   dismiss: () => tell(null),
 };
 
-/** What a changed field does, by its id. */
+/** The change handler of each field, by its id. */
 const FIELDS = {
   scenario: async ({ value }) => begin(scenarios.get(value) ?? (await sandbox())),
   size: async ({ value }) => begin(await sandbox(Number(value))),

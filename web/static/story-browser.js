@@ -1,4 +1,4 @@
-// What story.html needs from the browser: files, the worker, a live story, keys and timers. It holds no words.
+// The browser interface of story.html: files, the worker, a live story, keys and timers. It holds no user-facing text.
 import { MAX_FILES, collect, forget, handed, isTrace, named } from "./story-files.js";
 
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);

@@ -1,5 +1,5 @@
 // Trace files are read and written by a module of their own, which is fetched when it is first needed.
-// One that could not be fetched, or ran out of memory, is fetched anew: some browsers keep it under its address.
+// After a failed fetch or a lack of memory it is fetched from a new address, because some browsers cache the failure.
 let module, tries = 0;
 const load = async () => {
   const found = await import(`./quorumscope_traces.js?${tries++}`);
@@ -10,7 +10,7 @@ const ask = async question => {
   try {
     return question(await (module ??= load()));
   } catch (error) {
-    // What is wrong with a file is a text.
+    // An error in the file is a string. Any other error means that the module has failed.
     if (typeof error !== "string") module = undefined;
     throw error;
   }

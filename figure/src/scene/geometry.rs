@@ -1,7 +1,7 @@
-//! Which points, curves and outlines does the stage need?
+//! Points, curves and outlines for the stage.
 //!
-//! Plain arithmetic on screen pixels; floats are fine here, nothing that is
-//! drawn decides anything. Read `layout` next.
+//! Plain arithmetic on screen pixels. Floats are fine here, because nothing that is drawn decides anything. Read
+//! `layout` next.
 
 use core::f64::consts::{FRAC_PI_2, TAU};
 use core::fmt;
@@ -22,7 +22,7 @@ pub struct Point {
     pub y: f64,
 }
 
-/// A number printed with so many decimals. It keeps the standard library's float formatting out of the download.
+/// A number printed with this many decimals. It keeps the standard library's float formatting out of the download.
 #[derive(Clone, Copy, Debug)]
 pub struct Fixed(pub f64, pub u32);
 
@@ -53,7 +53,7 @@ impl Point {
         Self { x, y }
     }
 
-    /// The point so far to the right and down.
+    /// This point, moved right and down.
     #[must_use]
     pub fn moved(self, right: f64, down: f64) -> Self {
         Self::new(self.x + right, self.y + down)
@@ -124,7 +124,7 @@ impl Lane {
         format!("M{}Q{} {}", self.from, self.bend, self.to)
     }
 
-    /// The first half of the curve, up to `t`, as an SVG path: what is left of a cut lane.
+    /// The curve up to `t`, as an SVG path: the stub of a cut lane.
     #[must_use]
     pub fn path_until(&self, t: f64) -> String {
         let bend = self.from.towards(self.bend, t);
@@ -150,8 +150,7 @@ pub fn arc(center: Point, radius: f64, fraction: f64) -> String {
     format!("M{x0} {y0}A{} 0 {large} 1 {x1} {y1}", Point::new(radius, radius))
 }
 
-/// A smooth outline round circles of one radius, as an SVG path: the hull of a
-/// group. `None` where there is nothing to enclose.
+/// A smooth outline around circles of one radius, as an SVG path: the hull of a group. `None` if there are no circles.
 #[must_use]
 pub fn hull(centers: &[Point], radius: f64) -> Option<String> {
     /// Corners of the polygon that approximates a circle: enough to look round.
@@ -196,7 +195,7 @@ fn convex(mut points: Vec<Point>) -> Vec<Point> {
     outline
 }
 
-/// Whether a point lies inside a closed polygon (even-odd rule): what a lasso holds.
+/// Whether a point lies inside a closed polygon, such as a lasso (even-odd rule).
 #[must_use]
 pub fn inside(polygon: &[Point], point: Point) -> bool {
     let mut within = false;

@@ -1,4 +1,4 @@
-//! Which outlines do the page and figures share? Each is an SVG path; constants are centred on the origin.
+//! The outlines that the page and figures share. Each is an SVG path; constants are centred on the origin.
 
 use super::geometry::Point;
 

@@ -15,13 +15,13 @@ use super::ruler::Ruler;
 
 /// Pixels of a row of steps above the lanes.
 pub const ROW: f64 = 19.0;
-/// So many rows of steps have room.
+/// The number of rows of steps.
 pub const ROWS: usize = 2;
 /// The height of the legend and the buttons above the lanes. On a phone they have separate rows.
 const LEGEND: f64 = 46.0;
 /// The height of the time labels below the lanes.
 const FOOT: f64 = 34.0;
-/// Below this width the diagram is a phone's.
+/// Below this width the diagram uses the phone layout.
 const NARROW: f64 = 560.0;
 
 /// The window of time that is drawn with the cursor at `time`.
@@ -41,7 +41,7 @@ pub struct Frame {
     pub gutter: f64,
     /// First and last lane's height.
     pub ends: (f64, f64),
-    /// Where the rows of steps begin.
+    /// The top of the rows of steps.
     pub head: f64,
     ruler: Ruler,
     lanes: Vec<Endpoint>,
@@ -61,7 +61,7 @@ pub struct Line {
 }
 
 impl Frame {
-    /// The places of these lanes in a window of time.
+    /// Lays out the lanes of this view in a window of time.
     #[must_use]
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let clients = view.clients.keys().map(|client| Endpoint::Client(*client));
@@ -74,7 +74,7 @@ impl Frame {
         Self { size, gutter, ends: (top, bottom), head, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
-    /// The same for a figure: one row of steps, and names without roles.
+    /// Like `new`, for a figure: one row of steps, and names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let (gutter, head) = (26.0, 6.0);
@@ -88,7 +88,7 @@ impl Frame {
         }
     }
 
-    /// Whether there is room for little.
+    /// Whether the diagram uses the phone layout.
     #[must_use]
     pub fn is_narrow(&self) -> bool {
         self.size.width < NARROW
@@ -100,7 +100,7 @@ impl Frame {
         &self.lanes
     }
 
-    /// The height of a lane; `None` of what has none.
+    /// The y coordinate of an endpoint's lane, if it has one.
     #[must_use]
     pub fn y(&self, of: Endpoint) -> Option<f64> {
         let place = self.lanes.iter().position(|lane| *lane == of)? as f64;
@@ -126,7 +126,7 @@ impl Frame {
         (self.ruler.from, self.ruler.to)
     }
 
-    /// A message as a line; `None` where an end has no lane.
+    /// A message as a line; `None` if an end has no lane.
     #[must_use]
     pub fn line(&self, flight: &Flight) -> Option<Line> {
         let (above, below) = (self.y(flight.from)?, self.y(flight.to)?);
@@ -143,12 +143,12 @@ impl Frame {
         Some(Line { from, to, lost, open })
     }
 
-    /// How long so many pixels are.
+    /// The duration of this many pixels.
     fn width_of(&self, pixels: f64) -> Micros {
         (self.ruler.to - self.ruler.from) * pixels / self.ruler.width
     }
 
-    /// The row of each round that finds one, above the lanes: rounds of one row do not touch.
+    /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits no row is left out.
     #[must_use]
     pub fn rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
         let mut ends = [f64::NEG_INFINITY; ROWS];

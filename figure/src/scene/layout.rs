@@ -22,7 +22,7 @@ pub struct Size {
 }
 
 impl Default for Size {
-    /// What the stage has before the browser told its real size.
+    /// The stage's size until the browser reports the real one.
     fn default() -> Self {
         Self { width: 860.0, height: 500.0 }
     }
@@ -72,12 +72,12 @@ pub const RING_LIMIT: usize = 9;
 /// Free pixels at the bottom of the stage. The hint line is below the stage.
 const MARGIN: f64 = 4.0;
 
-/// How far what belongs to a node reaches below its circle: its disk, and on a phone its label.
+/// How far a node's decorations reach below its circle: its disk, and on a phone its label.
 fn foot(narrow: bool) -> f64 {
     if narrow { 68.0 } else { 28.0 }
 }
 
-/// Below this width the stage is a phone's: labels go above and below, not beside.
+/// Below this width the stage uses the phone layout: labels go above and below, not beside.
 const NARROW: f64 = 560.0;
 /// Below this height the first node has its label beside it, and the ring is as wide as the stage lets it be.
 const LOW: f64 = 400.0;
@@ -133,7 +133,7 @@ impl Layout {
         }
     }
 
-    /// The same for a figure, which has no tools and no disks: always a ring, with room for short labels around it.
+    /// Like `new`, for a figure, which has no tools and no disks: always a ring, with room for short labels around it.
     #[must_use]
     pub fn compact(size: Size, nodes: &[NodeId], clients: &[ClientId]) -> Self {
         let radius = (size.width * 0.066).min(size.height * 0.082).min(40.0);
@@ -217,7 +217,7 @@ impl Layout {
         }
     }
 
-    /// One direction of a link; `None` where an end is not on the stage.
+    /// One direction of a link; `None` if an end is not on the stage.
     #[must_use]
     pub fn lane(&self, from: Endpoint, to: Endpoint) -> Option<Lane> {
         let ((a, a_radius), (b, b_radius)) = (self.endpoint(from)?, self.endpoint(to)?);

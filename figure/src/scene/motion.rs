@@ -1,4 +1,4 @@
-//! What moves on the stage between two events?
+//! The shapes that move between two events.
 //!
 //! Messages travel along their lanes, timers shrink, and marks fade. Each is a pure function of the view and the
 //! cursor's time. `ring` has the static shapes. With reduced motion, a message jumps between three fixed positions.
@@ -33,13 +33,13 @@ pub enum Pace {
 /// A message on its way.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Travelling<'a> {
-    /// Its name: the record that sent it, and the copy.
+    /// Its key: the record that sent it, and the copy.
     pub key: (RecordId, u32),
-    /// What it is.
+    /// The message.
     pub message: &'a MessageView,
-    /// Where it is.
+    /// Its position.
     pub at: Point,
-    /// How much of its way lies behind it.
+    /// The share of its way that it has covered.
     pub progress: f64,
     /// The lane that it travels on.
     pub lane: Lane,
@@ -57,7 +57,7 @@ pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -
     travelling
 }
 
-/// The share of its way that a message has behind it.
+/// The share of its way that a message has covered.
 #[must_use]
 pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     let departed = message.departed.0 as f64;
@@ -77,12 +77,12 @@ pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     }
 }
 
-/// A timer on a node, as the arc that is left of it.
+/// A node's timer, as an arc of the remaining time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimerArc {
-    /// Whose.
+    /// The node.
     pub node: NodeId,
-    /// What is left of it, from 1 down to 0.
+    /// The remaining share, from 1 down to 0.
     pub left: f64,
     /// The arc as an SVG path.
     pub path: String,
@@ -123,13 +123,13 @@ pub fn timers(view: &View, layout: &Layout, time: Micros) -> Vec<TimerArc> {
 /// A message that was lost a moment ago.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Loss {
-    /// From.
+    /// The sender.
     pub from: Endpoint,
-    /// To.
+    /// The receiver.
     pub to: Endpoint,
     /// When it was lost.
     pub at: Micros,
-    /// Why.
+    /// The reason.
     pub reason: DropReason,
 }
 
@@ -152,7 +152,7 @@ impl Loss {
 /// The ✕ that a lost message leaves for a moment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LossMark {
-    /// Where.
+    /// Its position.
     pub at: Point,
     /// From 1 down to 0.
     pub strength: f64,
@@ -178,7 +178,7 @@ pub fn losses(recent: &[Loss], layout: &Layout, time: Micros, linger: Micros) ->
     marks
 }
 
-/// How much is left at `time` of something that began at `since` and fades over `linger`: 1 down to 0.
+/// The strength at `time` of a mark that appeared at `since` and fades over `linger`, from 1 down to 0.
 #[must_use]
 pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
     if time < since || linger <= 0.0 { 0.0 } else { (1.0 - (time - since) / linger).max(0.0) }

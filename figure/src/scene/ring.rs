@@ -1,8 +1,7 @@
-//! What rests on the stage between two events?
+//! The shapes that stay fixed between two events.
 //!
-//! Nodes with their votes and disks, lanes that are whole or cut, hulls round
-//! the groups of a partition. It changes when an event happens, not with every
-//! frame; `motion` has what moves.
+//! These are the nodes with their votes and disks, the lanes, whole or cut, and the hulls around the groups of a
+//! partition. They change with each event, not with each frame; `motion` has the moving shapes.
 
 use quorumscope_core::few;
 use std::collections::BTreeSet;
@@ -18,11 +17,11 @@ use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 use super::geometry::{Lane, Point, hull};
 use super::layout::Layout;
 
-/// How many hues the terms take turns with; the number is always written as well.
+/// The number of hues that terms cycle through. The term's number is always shown too.
 pub const HUES: u64 = 6;
 
-/// The hue of a term: one of [`HUES`], 0 for "before all terms". The same term has another one in the next instance, and
-/// in the next era of three instances.
+/// The hue of a term: one of [`HUES`], or 0 before the first term. The same term has a different hue in the next
+/// instance, and in the next era of three instances.
 #[must_use]
 pub fn hue(term: Term) -> u64 {
     let turn = term.within_instance().0 + (HUES - 1) * term.instance();
@@ -32,31 +31,31 @@ pub fn hue(term: Term) -> u64 {
 /// The static shape of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeShape {
-    /// Which.
+    /// The node's id.
     pub id: NodeId,
-    /// Where.
+    /// Its position.
     pub place: Point,
-    /// Whether it reacts.
+    /// Whether it is up, paused or down.
     pub liveness: Liveness,
-    /// What it does.
+    /// Its role.
     pub role: Role,
-    /// How that is drawn and called.
+    /// The look and the name of that role.
     pub look: RoleFace,
-    /// What it is to the cluster.
+    /// Its part in the cluster.
     pub part: Part,
     /// Whether it lies.
     pub lies: bool,
-    /// What the cluster has decided of its lies.
+    /// The text of its conviction, if any.
     pub verdict: Option<String>,
-    /// What it holds at the place at which honest nodes disagree for good, where they do.
+    /// Its entry at the index at which honest nodes have committed different entries, if there is one.
     pub differs: Option<String>,
-    /// How threatened it feels, where that is measured.
+    /// Its threat level, if the protocol has one.
     pub threat: Option<ThreatFace>,
     /// Its term; the durable one while it is down.
     pub term: Term,
-    /// The same as text: `term 3`, `epoch 1, view 0`.
+    /// The term as text: `term 3`, `epoch 1, view 0`.
     pub when: String,
-    /// A dot a voter while it asks for votes; empty otherwise.
+    /// One dot per voter while it asks for votes; empty otherwise.
     pub votes: Vec<VoteDot>,
     /// Its disk.
     pub disk: Disk,
@@ -102,7 +101,7 @@ impl NodeShape {
     }
 }
 
-/// What a candidate knows of one vote.
+/// The state of one vote for a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteDot {
     /// It has said yes.
@@ -115,7 +114,7 @@ pub enum VoteDot {
     Open,
 }
 
-/// What a node's disk does.
+/// The state of a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
     /// Everything is synced.
@@ -157,7 +156,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     shapes.collect()
 }
 
-/// Where honest nodes disagree for good; only where a check has found it, as looking for it reads all logs.
+/// The conflict between honest nodes' committed entries. Searches only after a violation, because it reads all logs.
 #[must_use]
 pub fn broken(view: &View) -> Option<Conflict> {
     if view.violations.is_empty() { None } else { face::conflict(view) }
@@ -181,7 +180,7 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
     view.nodes.keys().filter(|voter| members.is_voter(**voter)).map(dot).collect()
 }
 
-/// Who has granted its vote in a message that has not arrived yet.
+/// The voters that have granted a vote in a message that has not arrived yet.
 fn votes_coming(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
     let wanted = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
     let grants = |message| {
@@ -208,17 +207,17 @@ fn votes_coming(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> 
 /// One direction of a link as it is drawn.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LaneShape {
-    /// From.
+    /// The sender.
     pub from: NodeId,
-    /// To.
+    /// The receiver.
     pub to: NodeId,
     /// Its curve.
     pub lane: Lane,
-    /// How it is.
+    /// Its state.
     pub state: LaneState,
 }
 
-/// How one direction of a link is.
+/// The state of one direction of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LaneState {
     /// Messages pass.
@@ -287,7 +286,7 @@ pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
     groups
 }
 
-/// The hulls round the groups of a partition, as SVG paths; empty where there is none.
+/// The hulls around the groups of a partition, as SVG paths; empty without a partition.
 #[must_use]
 pub fn hulls(view: &View, layout: &Layout) -> Vec<String> {
     let groups = groups(view);

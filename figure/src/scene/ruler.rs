@@ -1,4 +1,4 @@
-//! Which pixel of the timeline belongs to which time?
+//! Maps times to the pixels of the timeline.
 //!
 //! A window of time laid over a width of pixels, and the labels under it. Pure
 //! arithmetic; the window itself is chosen by the model.
@@ -40,7 +40,7 @@ impl Ruler {
         self.from + share * (self.to - self.from)
     }
 
-    /// The part of a span that lies in the window, as left edge and width; `None` where none does.
+    /// The part of a span that lies in the window, as left edge and width; `None` if no part does.
     #[must_use]
     pub fn span(&self, from: Micros, to: Micros) -> Option<(f64, f64)> {
         let (from, to) = (from.max(self.from), to.min(self.to));
@@ -56,7 +56,7 @@ impl Ruler {
     /// Times to label, round numbers, with room for each label.
     #[must_use]
     pub fn ticks(&self) -> Vec<Micros> {
-        /// Pixels between two labels at least.
+        /// The least distance between two labels, in pixels.
         const ROOM: f64 = 74.0;
         let wanted = (self.to - self.from) * ROOM / (self.width - 2.0 * MARGIN).max(1.0);
         let magnitude = 10u64.pow((wanted as u64).max(1).ilog10()) as f64;

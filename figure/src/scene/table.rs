@@ -1,8 +1,7 @@
-//! What does the log table show?
+//! The layout of the log table.
 //!
-//! A row a node, a column an index, as many columns as fit, the newest last.
-//! Marks come from what a leader knows of its followers; committed is what the
-//! node itself knows, decided is what the oracle knows.
+//! Each node has a row and each index a column. The table shows as many columns as fit, the newest last. Marks show the
+//! leader's view of its followers. *Committed* is the node's own knowledge, and *decided* the oracle's.
 
 use std::sync::Arc;
 
@@ -20,33 +19,32 @@ use super::ring::{broken, hue};
 pub struct Table {
     /// The indices shown, oldest first.
     pub columns: Vec<LogIndex>,
-    /// The one at which honest nodes disagree for good, where they do.
+    /// The index at which honest nodes have committed different entries, if any.
     pub differs: Option<LogIndex>,
-    /// Which of them the oracle counts as committed.
+    /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
-    /// A row a node.
+    /// One row per node.
     pub rows: Vec<Row>,
 }
 
 /// One node's log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// Whose.
+    /// The node.
     pub node: NodeId,
     /// Whether it runs; the durable log of a node that does not is drawn faint.
     pub up: bool,
     /// Whether it leads.
     pub leads: bool,
-    /// What it is to the cluster.
+    /// Its part in the cluster.
     pub part: Part,
     /// Its commit index.
     pub commit: LogIndex,
-    /// How many of the columns a snapshot has taken the place of, and the last index that it did; none of those has
-    /// a cell of its own.
+    /// The number of columns that a snapshot has replaced, and the snapshot's last index. Those columns have no cells.
     pub compacted: (u64, LogIndex),
     /// A snapshot on its way to the node.
     pub arriving: Option<Arriving>,
-    /// A cell a column.
+    /// One cell per column.
     pub cells: Vec<Cell>,
 }
 
@@ -55,16 +53,16 @@ pub struct Row {
 pub struct Arriving {
     /// How many cells precede it.
     pub after: usize,
-    /// How many cells it takes the place of.
+    /// How many cells it replaces.
     pub cells: usize,
-    /// How far it has come, as the leader knows.
+    /// Its progress, as the leader knows it.
     pub transfer: Transfer,
 }
 
 /// One position of one log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cell {
-    /// The entry, where there is one.
+    /// The entry, if there is one.
     pub entry: Option<Arc<Entry>>,
     /// Whether the node knows that it is committed.
     pub committed: bool,
@@ -83,7 +81,7 @@ pub fn table(view: &View, fit: u64) -> Table {
     let fit = fit.max(1);
     let last = (longest + 1).max(fit);
     let columns: Vec<LogIndex> = (last - fit + 1..=last).map(LogIndex).collect();
-    // Only the leader of the highest term speaks for the cluster: a deposed one may still believe to lead.
+    // Only the leader of the highest term counts: a deposed one may still believe that it leads.
     let leads = view.leader();
     let leader = leads.and_then(|leader| view.nodes.get(&leader));
     let members = view.members();
@@ -140,7 +138,7 @@ pub fn terms(view: &View) -> Vec<Term> {
     few::distinct(of_nodes.filter(|term| *term > Term(0)))
 }
 
-/// The newest of them, each with a hue of its own: hues come again, and an older term is told by its number alone.
+/// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
 #[must_use]
 pub fn legend_terms(view: &View, most: usize) -> Vec<Term> {
     let mut shown: Vec<Term> = Vec::new();

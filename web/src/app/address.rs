@@ -1,11 +1,10 @@
-//! What does the address say, as a visit begins and when it changes later?
+//! Keeps the address and the page in sync.
 //!
-//! A link in the address is opened as a visit begins, and as well when it comes
-//! to a page that is open already: pasted, followed, or gone back to. One that
-//! names no run says so, and what runs goes on.
+//! The page opens the link in the address at the start of a visit, and whenever the address changes: by pasting, by
+//! following a link or by going back. An invalid link shows a notice, and the current run continues.
 //!
-//! The other way round, the address follows what is seen, a little later: so a
-//! reload keeps it, and Back goes to the run before.
+//! The address also follows the page, after a short delay. A reload therefore keeps the state, and Back returns to the
+//! previous run.
 
 use yew::prelude::*;
 
@@ -20,16 +19,16 @@ use crate::model::{Action, Model, Notice};
 use crate::source::live;
 use crate::words::notice;
 
-/// The address follows this long after what is seen, in milliseconds: browsers refuse to write it at each frame.
+/// The delay before the address is updated, in milliseconds. Browsers refuse to update it on every frame.
 const LATER_MS: i32 = 700;
 
-/// What the address says of what is seen.
+/// The state that the address holds, and its pending update.
 #[derive(Default)]
 pub(super) struct Address {
     said: Option<Said>,
-    /// Where the run comes from that is about to be seen.
+    /// The origin of the run that is being opened.
     opening: Option<Origin>,
-    /// Whether it is looked again soon.
+    /// Whether an update is scheduled.
     waits: bool,
 }
 
@@ -55,12 +54,12 @@ impl Said {
 enum Origin {
     /// The address bar, which needs no update.
     Address,
-    /// The page: it gets an entry of its own in the browser's history.
+    /// The page itself. The run gets its own entry in the browser's history.
     Page,
 }
 
 impl App {
-    /// Opens what the address names; what comes next for the learner where it names nothing.
+    /// Opens the run in the address, or else the learner's next lesson.
     pub(super) fn open_what_the_address_says(&mut self, context: &Context<Self>) {
         match link::open(&js::fragment()) {
             Some(Ok(opened)) => self.show(context, opened),
@@ -72,18 +71,17 @@ impl App {
         }
     }
 
-    /// What is seen where the address names nothing.
+    /// The run to show if the address names none.
     fn first(&self) -> Opened {
         Opened::of(lesson::next(&self.model.progress))
     }
 
-    /// The address was changed while the page is open: the run that it names takes the place of the one that is seen,
-    /// and an undo brings that back.
+    /// Opens the run in an address that changed while the page was open. Undo restores the previous run.
     pub(super) fn follow_the_address(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
         if live {
-            // Records of a live cluster come from another source: that begins with the page.
+            // A live cluster needs another source, and the page chooses its source only when it loads.
             js::reload();
             return;
         }
@@ -98,7 +96,7 @@ impl App {
     /// Puts the link to this moment into the address and copies it.
     pub(super) fn share(&mut self, context: &Context<Self>, lecture: bool) {
         let Some(fragment) = link::make(&self.model, lecture) else {
-            // The dialog says why, and what can be done instead.
+            // The dialog explains why there is no link, and offers alternatives.
             self.model.sheet = Some(Sheet::Share);
             return;
         };
@@ -112,7 +110,7 @@ impl App {
         });
     }
 
-    /// Another run is asked for in the page: Back will come to what is seen now.
+    /// Records the current state in the history before the page opens another run, so that Back returns to it.
     pub(super) fn leave_in_history(&mut self) {
         if self.address.opening.is_none() && self.is_addressed() {
             self.write_address(false);
@@ -120,7 +118,7 @@ impl App {
         }
     }
 
-    /// Lets the address follow what is seen.
+    /// Updates the address, or schedules an update.
     pub(super) fn keep_address(&mut self, context: &Context<Self>) {
         if !self.is_addressed() {
             return;
@@ -137,7 +135,7 @@ impl App {
         }
     }
 
-    /// Writes what is seen now, if the address says something else.
+    /// Writes the current state to the address, if it has changed.
     pub(super) fn write_address_now(&mut self) {
         self.address.waits = false;
         if self.is_addressed() && self.address.opening.is_none() {

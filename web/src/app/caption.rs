@@ -18,7 +18,7 @@ use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
 use crate::words::{self, act, hints, inspect, lanes, share};
 
-/// A passing line stays this long, in milliseconds: long enough to read it twice.
+/// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
 
 /// The delay, in milliseconds, before checking again whether a notice is in use.
@@ -28,7 +28,7 @@ const AGAIN_MS: i32 = 1_500;
 const IN_USE: &str = ".notice:hover, .notice:focus-within";
 
 impl App {
-    /// The line below the picture, and over it what passes.
+    /// The caption below the picture, with the note, the search field and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
         let left_out = model.cursor.lanes.left_out;
@@ -55,7 +55,7 @@ impl App {
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }
 
-    /// What who shared the run says, until it is closed.
+    /// The note attached to a share link, until the user closes it.
     fn note(&self) -> Html {
         if self.model.note.is_empty() {
             return Html::default();
@@ -69,14 +69,14 @@ impl App {
         }
     }
 
-    /// The field for what is looked for, while it is open.
+    /// The search field, while it is open.
     pub(super) fn search(&self) -> Html {
         let Some(search) = &self.model.search else { return Html::default() };
         let found = (search.place(self.model.selection), search.hits.len());
         html! { <SearchField text={search.text.clone()} {found} on={self.on.clone()} /> }
     }
 
-    /// What passes.
+    /// The current notice.
     pub(super) fn notice(&self) -> Html {
         let Some(notice) = &self.model.notice else { return Html::default() };
         let send = |action: Action| emits(&self.on, action);
@@ -89,7 +89,7 @@ impl App {
         }
     }
 
-    /// Lets a line that has just come pass in a while.
+    /// Starts the timeout of a new notice.
     pub(super) fn let_pass(&mut self, context: &Context<Self>) {
         if self.noticed.0 != self.model.notice {
             self.noticed = (self.model.notice.clone(), self.noticed.1.wrapping_add(1));

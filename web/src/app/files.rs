@@ -1,4 +1,4 @@
-//! What becomes of a file that is handed over, and of a run that is to be one?
+//! Opens and saves trace files.
 
 use wasm_bindgen_futures::spawn_local;
 use web_sys::File;
@@ -14,7 +14,7 @@ fn said(text: String, bad: bool) -> Action {
     Action::Notice(Some(Notice { text, bad, undo: false }))
 }
 
-/// Which file was handed over last, and beside which run: what was read of another one comes too late.
+/// The number of a supplied file, and of the run shown at the time. A result for an older pair is discarded.
 pub(super) type Turn = (u32, u32);
 
 impl App {
@@ -35,14 +35,14 @@ impl App {
         });
     }
 
-    /// Opens what was read, unless another file or another run has been opened since.
+    /// Opens a trace that has been read, unless another file or run has been opened since.
     pub(super) fn open_file(&mut self, context: &Context<Self>, turn: Turn, trace: Result<Trace, String>) {
         if turn == (self.turn.0, self.model.run) {
             self.act(context, trace.map_or_else(|reason| said(reason, true), Action::Trace));
         }
     }
 
-    /// Hands the run out as a file.
+    /// Saves the run as a trace file.
     pub(super) fn save(&self) {
         let (on, run, scenario) = (self.on.clone(), self.model.cursor.view.clone(), self.model.scenario.clone());
         let records = self.model.cursor.records(MOST_RECORDS);

@@ -1,9 +1,8 @@
-//! How do trace files become records, and records a file?
+//! Converts between trace files and records.
 //!
-//! By a wasm module beside the page's. Few visitors open a file, and what reads
-//! and writes JSON would make the first download a seventh larger, so the page
-//! fetches this module when it first needs it (`source::file`). Records cross
-//! as bytes (postcard), as they do between the page and its worker.
+//! This is a separate wasm module. Few visitors open a file, and the JSON codec would make the first download a seventh
+//! larger, so the page fetches the module on first use (`source::file`). Records cross as bytes (postcard), as they do
+//! between the page and its worker.
 
 use quorumscope_core::record::Record;
 use quorumscope_lab::trace::file::{self, Header};
@@ -19,7 +18,7 @@ fn main() {}
 /// The scenario and the records of a trace file, in postcard.
 ///
 /// # Errors
-/// The first thing that is wrong, with its line.
+/// The first error, with its line.
 #[wasm_bindgen]
 pub fn read(text: &str) -> Result<Vec<u8>, String> {
     let (summary, records) = file::read(text).map_err(|error| error.to_string())?;

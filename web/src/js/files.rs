@@ -1,4 +1,4 @@
-//! How do files come to the page and leave it?
+//! Reads dropped or chosen files, and saves files.
 
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
@@ -10,7 +10,7 @@ use super::window;
 /// Calls back with every file that is dropped anywhere on the page, for as long as the page lives.
 pub fn watch_drops(callback: impl Fn(File) + 'static) {
     let Some(window) = window() else { return };
-    // A browser opens what is dropped in the place of the page, unless both are refused.
+    // Unless both events are cancelled, the browser replaces the page with the dropped file.
     let over = Closure::<dyn FnMut(DragEvent)>::new(|event: DragEvent| event.prevent_default()).into_js_value();
     let dropped = Closure::<dyn FnMut(DragEvent)>::new(move |event: DragEvent| {
         event.prevent_default();
@@ -21,7 +21,7 @@ pub fn watch_drops(callback: impl Fn(File) + 'static) {
     let _ = window.add_event_listener_with_callback("drop", dropped.into_js_value().unchecked_ref());
 }
 
-/// The file that was chosen in the field that an event is about. The same file can be chosen again.
+/// The file chosen in the event's input field. Resets the field, so that the same file can be chosen again.
 pub fn chosen(event: &Event) -> Option<File> {
     let field = event.target()?.dyn_into::<HtmlInputElement>().ok()?;
     let file = field.files()?.get(0);
@@ -41,7 +41,7 @@ pub async fn text(file: &File, most_bytes: f64) -> Result<String, String> {
     text.ok_or_else(|| "the browser cannot read it".into())
 }
 
-/// Hands a text over as a file of this name; false where the browser refuses.
+/// Offers a text as a download with this name. Returns false if the browser refuses.
 pub fn save(name: &str, text: &str) -> bool {
     let parts = js_sys::Array::of1(&JsValue::from_str(text));
     let saved = || {

@@ -15,18 +15,18 @@ use super::{active, leave_field, listen, window};
 /// Elements with the same value of this attribute, in one region, are one stop.
 const STOP: &str = "data-stop";
 
-/// What can take the place of something that had the focus.
+/// The controls that can take over the focus from a removed element.
 const CONTROLS: &str = "button:enabled, input, select, summary, [tabindex='0']:not(.word)";
 
-/// What has the focus.
+/// Tracks the keyboard focus.
 #[derive(Clone, Default)]
 pub struct Focus(Rc<RefCell<State>>);
 
 #[derive(Default)]
 struct State {
-    /// Whether a key was the last thing that was used, not a pointer.
+    /// Whether the last input came from the keyboard.
     by_key: bool,
-    /// What has the focus by key, and all that is around it, from the inside out.
+    /// The element that has the keyboard focus, followed by its ancestors.
     around: Vec<Element>,
 }
 
@@ -61,21 +61,21 @@ impl Focus {
         }
     }
 
-    /// Leaves a list after a choice with the pointer, so that keys go to the page again. Who chooses by key stays there.
+    /// Blurs a list after a choice by pointer, so that keys go to the page again. A choice by key keeps the focus.
     pub fn leave_list(&self) {
         if !self.0.borrow().by_key {
             leave_field(&["SELECT"]);
         }
     }
 
-    /// Gives the focus back where something was drawn that has no place for what had it.
+    /// Restores the focus if a render removed the focused element.
     pub fn restore(&self) {
         let is_lost = || active().is_none_or(|active| active.tag_name() == "BODY");
         if self.0.borrow().around.is_empty() || !is_lost() {
             return;
         }
         let around = core::mem::take(&mut self.0.borrow_mut().around);
-        // What is still there was left on purpose.
+        // If the element still exists, it lost the focus on purpose.
         if !around[0].is_connected() {
             let there = around.iter().filter(|around| around.is_connected());
             let next = there.filter_map(|around| around.query_selector(CONTROLS).ok()?).next();
@@ -87,19 +87,19 @@ impl Focus {
 /// Gives the focus to an element.
 pub(super) fn give(element: Option<Element>) {
     if let Some(element) = element.and_then(|element| element.dyn_into::<HtmlElement>().ok()) {
-        // What cannot take the focus leaves it where it is.
+        // If the element cannot take the focus, the focus stays where it is.
         let _ = element.focus();
     }
 }
 
-/// All that shares its stop with others.
+/// All elements that share a tab stop.
 fn items() -> Vec<Element> {
     let found = window().and_then(|window| window.document()?.query_selector_all(&format!("[{STOP}]")).ok());
     let Some(found) = found else { return Vec::new() };
     (0..found.length()).filter_map(|place| found.item(place)?.dyn_into().ok()).collect()
 }
 
-/// Which stop an element belongs to: equal for those that share it.
+/// The tab stop of an element. Elements that share a stop give equal values.
 fn stop(item: &Element) -> (Option<Element>, Option<String>) {
     (item.closest("main, aside").ok().flatten(), item.get_attribute(STOP))
 }

@@ -1,4 +1,4 @@
-//! What has the source answered, and what follows from it?
+//! Applies the source's answers to the model.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::Time;
@@ -52,7 +52,7 @@ impl Model {
             Answer::Choices(choices) => return self.asked_about(choices),
             Answer::Finished { problem } => {
                 self.finished = true;
-                // What was to be seen later than the run goes is seen as it ends.
+                // If the goal lies after the end of the run, show the end.
                 if matches!(self.goal, Some(Goal::Place(_) | Goal::Page)) {
                     self.goal = None;
                     self.opening = None;
@@ -67,7 +67,7 @@ impl Model {
         Vec::new()
     }
 
-    /// Whether an answer is about a run that has been left: until another begins, the source still speaks of it.
+    /// Whether an answer belongs to an abandoned run. The source keeps answering for that run until the next one opens.
     fn is_late(&mut self, answer: &Answer) -> bool {
         let failed = matches!(answer, Answer::Failed { .. });
         let begins = failed || matches!(answer, Answer::Opened { .. });
@@ -76,7 +76,7 @@ impl Model {
         self.awaited > 0 && !failed || self.file.is_some() && !replaces_file
     }
 
-    /// Forgets all that is known of a run, for this one.
+    /// Discards all data of the previous run, and switches to this scenario.
     pub(super) fn void(&mut self, scenario: Document) {
         self.keep(scenario);
         self.finished = false;
@@ -87,7 +87,7 @@ impl Model {
         self.cursor.clear();
     }
 
-    /// Keeps the scenario as the source knows it now, and what the panels ask of it again and again.
+    /// Stores the source's current scenario, and caches the subscriptions that the panels often read.
     fn keep(&mut self, scenario: Document) {
         self.subscribed = Shared::new(scenario.subscribed());
         self.scenario = scenario;

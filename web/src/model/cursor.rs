@@ -1,8 +1,7 @@
-//! Where in the run are we, and what is seen there?
+//! The cursor: the current moment of a run, and the view at that moment.
 //!
-//! One cursor: a time and a position among the records. Everything that is
-//! shown is the view at that position, drawn at that time. The position counts
-//! folded records; stepping goes by events, each with all that followed from it.
+//! A cursor is a time and a position among the records. The page shows the view at that position, drawn at that time.
+//! The position counts folded records. A step moves by one event, together with all records that follow from it.
 
 use std::sync::Arc;
 
@@ -23,21 +22,21 @@ use crate::shared::Shared;
 pub struct Cursor {
     pub(super) timeline: Timeline,
     written: Written,
-    /// What is seen at the position.
+    /// The view at the position.
     pub view: Shared<View>,
-    /// What happened a moment ago and still shows.
+    /// Recent events that are still drawn.
     pub recent: Shared<Recent>,
     /// The latest events, as text.
     pub lines: Shared<Vec<Line>>,
-    /// What happened in a window of time, where that is drawn.
+    /// The events in the lanes' time window, if the lanes are shown.
     pub lanes: Shared<Lanes>,
     /// That window.
     pub window: (Micros, Micros),
-    /// The marks with which the window was looked at last: they are made anew with every change of the records.
+    /// The marks at the last layout of the lanes. They change whenever the records do.
     laid: Shared<Marks>,
-    /// Counts what was shown, so that others know when it changed.
+    /// Counts the views shown, so that callers can detect a change.
     pub shown: u64,
-    /// Marks and terms of all that is known.
+    /// The marks and terms of all known records.
     pub marks: Shared<Marks>,
     /// The time that is drawn.
     pub time: Micros,
@@ -45,9 +44,9 @@ pub struct Cursor {
     pub position: u64,
     /// Every record up to this time is known.
     pub known: Micros,
-    /// When the first known record was made: a live cluster is older than the visit.
+    /// The time of the first known record. A live cluster is older than the visit.
     pub began: Micros,
-    /// Which record has the next line, as it was last looked for among so many records, from this position on.
+    /// The cached result of `next_line`: the position found, the number of records, and the search's start.
     next: (u64, u64, u64),
 }
 
@@ -56,7 +55,7 @@ pub struct Cursor {
 pub struct Place {
     /// The time.
     pub time: Micros,
-    /// How many records are over; all of that time where it is not said.
+    /// The number of records that have passed. `None` means all records up to that time.
     pub position: Option<u64>,
 }
 
@@ -65,7 +64,7 @@ pub struct Place {
 pub struct Marks {
     /// In order of time.
     pub marks: Vec<Mark>,
-    /// Who led when.
+    /// The terms and their leaders.
     pub terms: Vec<TermBand>,
     /// How many records are known.
     pub records: u64,
@@ -73,18 +72,18 @@ pub struct Marks {
     pub words: Vec<(u64, String)>,
 }
 
-/// What happened a moment ago and still shows.
+/// Recent events that are still drawn.
 #[derive(Debug, Default)]
 pub struct Recent {
     /// Messages that were lost.
     pub losses: Vec<Loss>,
     /// Entries that were decided.
     pub decided: Vec<(LogIndex, Term, Micros)>,
-    /// Who makes the last of them committed.
+    /// The nodes whose support commits the last of them.
     pub support: Support,
 }
 
-/// At most this many records back are searched for what still shows: at high speed a moment holds thousands.
+/// The most records to search for recent events. At high speed a moment holds thousands.
 const RECENT_LIMIT: u64 = 512;
 
 impl Default for Cursor {
@@ -110,7 +109,7 @@ impl Default for Cursor {
 }
 
 impl Cursor {
-    /// Forgets all records. What is seen stays until the cursor moves.
+    /// Forgets all records. The view stays until the cursor moves.
     pub fn clear(&mut self) {
         self.timeline = Timeline::default();
         self.written = Written::default();
@@ -120,10 +119,10 @@ impl Cursor {
         self.marks = Shared::default();
     }
 
-    /// Takes records in; the cursor stays where it is.
+    /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known: Time) {
-        // A future that was replaced leaves its entries here until others take their place; none of them is decided.
-        // What an edge writes of a command for others has no body, and says nothing that a voter's entry does not.
+        // Entries of a replaced future stay here until they are overwritten; none of them is decided. An edge's elided
+        // entry has no body, and adds nothing to a voter's entry.
         for entry in records.iter().flat_map(appended).filter(|entry| entry.kind != EntryKind::Elided) {
             self.written.insert((entry.index, entry.term), Arc::clone(entry));
         }
@@ -132,7 +131,7 @@ impl Cursor {
         self.refresh_marks();
     }
 
-    /// Forgets what came after a time.
+    /// Forgets the records after a time.
     pub fn truncate_after(&mut self, at: Time) {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
@@ -158,7 +157,7 @@ impl Cursor {
         });
     }
 
-    /// Finds what happened in a window of time, where it is another one or more is known.
+    /// Lays out the lanes for a time window, if the window or the records have changed.
     pub fn lay_lanes(&mut self, window: (Micros, Micros)) {
         if self.window != window || self.laid != self.marks {
             self.lanes = Shared::new(self.timeline.lanes(instant(window.0), instant(window.1)));
@@ -166,15 +165,15 @@ impl Cursor {
         }
     }
 
-    /// Goes to a time, at most to the end of what is known, after all that happened by then.
+    /// Seeks to a time within the known records, and folds all records up to it.
     pub fn seek(&mut self, time: Micros, linger: Micros) {
         self.time = time.clamp(self.began, self.known);
         let position = self.timeline.position_at(instant(self.time));
         self.show(position, linger);
     }
 
-    /// All records that are known. Of a live cluster at most about so many, the newest: behind a gap, from where a node
-    /// tells all that it holds.
+    /// All known records. For a live cluster, at most about `most` of the newest: they start with a gap, at a record of
+    /// a node's full state.
     #[must_use]
     pub fn records(&self, most: u64) -> Vec<Record> {
         let from = |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
@@ -192,7 +191,7 @@ impl Cursor {
             clients: clients.keys().copied().collect(),
             seed: None,
         };
-        // The last two of those that are left out say so in their place.
+        // A header and a gap replace the last two omitted records.
         let first = cut + first as u64;
         let bodies = [Body::Began(began), Body::Gap { missing: Some(first) }];
         let marks = from(first - 2).zip(bodies).map(|(record, body)| Record {
@@ -204,13 +203,13 @@ impl Cursor {
         marks.chain(from(first).cloned()).collect()
     }
 
-    /// Where the cursor is.
+    /// The cursor's time and position.
     #[must_use]
     pub fn place(&self) -> Place {
         Place { time: self.time, position: Some(self.position) }
     }
 
-    /// Goes to a place of this run. A position that is not one of its time belongs to another run and says nothing.
+    /// Seeks to a place. A position that does not match its time comes from another run, and is ignored.
     pub fn go_back_to(&mut self, place: Place, linger: Micros) {
         self.time = place.time.clamp(self.began, self.known);
         let now = instant(self.time);
@@ -219,7 +218,7 @@ impl Cursor {
         self.show(place.position.filter(|position| (before..=over).contains(position)).unwrap_or(over), linger);
     }
 
-    /// Goes on to a later time; never back to a position that was passed.
+    /// Advances to a later time. The position never moves back.
     pub fn advance(&mut self, time: Micros, linger: Micros) {
         self.time = time.min(self.known).max(self.time);
         let position = self.timeline.position_at(instant(self.time)).max(self.position);
@@ -228,7 +227,7 @@ impl Cursor {
         }
     }
 
-    /// When something happens next that is worth a line; the end of what is known where nothing does.
+    /// The time of the next record that has a line, or else the end of the known records.
     pub fn next_line(&mut self) -> Micros {
         let (found, records, from) = self.next;
         if records != self.timeline.len() || !(from..=found).contains(&self.position) {
@@ -242,7 +241,7 @@ impl Cursor {
         self.timeline.record(self.next.0).map_or(self.known, |record| record.at.0 as f64)
     }
 
-    /// Goes one event forward; false at the end of what is known.
+    /// Goes one event forward; false at the end of the known records.
     pub fn step_forward(&mut self, linger: Micros) -> bool {
         if self.timeline.record(self.position).is_none() {
             return false;
@@ -289,7 +288,7 @@ impl Cursor {
         self.shown += 1;
     }
 
-    /// What there is to say about a selection here.
+    /// The inspector's explanations for a selection at the cursor.
     #[must_use]
     pub fn about(&self, selection: Option<Selection>, by_hand: &[(Time, NodeId)]) -> Insight {
         insight::about(&self.timeline, &self.written, &self.view, self.position, selection, by_hand)
@@ -316,7 +315,7 @@ impl Cursor {
         recent
     }
 
-    /// The first record of this kind of event that is known.
+    /// The time of the first known record of an expired timer.
     #[must_use]
     pub fn first_deadline(&self) -> Option<Micros> {
         (0..self.timeline.len())
@@ -326,7 +325,7 @@ impl Cursor {
     }
 }
 
-/// A time of the cursor as records count it.
+/// Converts a cursor time to the time type of records.
 #[must_use]
 pub fn instant(time: Micros) -> Time {
     Time(time.max(0.0) as u64)

@@ -18,10 +18,10 @@ use crate::scene::motion::Micros;
 use crate::source::file::Trace;
 use crate::source::{Offers, Request};
 
-/// How many steps can be taken back: each keeps a scenario.
+/// The most edits that can be undone. Each keeps a scenario.
 const UNDO_LIMIT: usize = 200;
 
-/// A run as it was before something was done: enough to bring it back.
+/// The state of a run before an edit, enough to restore it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Past {
     scenario: Document,
@@ -49,7 +49,7 @@ impl Model {
     }
 
     pub(super) fn act(&mut self, command: Command) -> Vec<Effect> {
-        // What is on the stage is not the run that it would be done to.
+        // The stage still shows the previous run, which the command would not reach.
         if self.computing().is_some() {
             return Vec::new();
         }
@@ -71,7 +71,7 @@ impl Model {
         Past { scenario: self.scenario.clone(), known: self.cursor.known, place: self.cursor.place() }
     }
 
-    /// Brings back the run before the last thing done, or after it.
+    /// Undoes or redoes the last edit.
     pub(super) fn travel(&mut self, back: bool) -> Vec<Effect> {
         let now = self.now();
         let (from, to) = if back { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
@@ -86,7 +86,7 @@ impl Model {
         self.load(past.scenario, past.known.max(past.place.time), Goal::Place(past.place))
     }
 
-    /// Shows a run from a file. Nothing can be done to it; an undo goes back to the run before.
+    /// Shows a run from a file. It is read-only, and undo returns to the previous run.
     pub(super) fn show_trace(&mut self, trace: Trace) {
         if !self.scenario.is_empty() {
             self.remember(self.now());
@@ -104,7 +104,7 @@ impl Model {
         self.cursor.seek(begin, self.linger());
     }
 
-    /// Leaves a run for that of this scenario: nothing that was chosen, done, said or typed beside it stays.
+    /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
     fn leave(&mut self, scenario: &Document) {
         self.speed = scenario.speed();
         self.selection = None;
@@ -126,7 +126,7 @@ impl Model {
         {
             return self.resume(of);
         }
-        // The same run from its beginning is no other: there would be nothing to take back.
+        // Reopening the same scenario leaves nothing to undo.
         if !self.scenario.is_empty() && scenario != self.scenario {
             self.remember(self.now());
         }

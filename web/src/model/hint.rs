@@ -1,7 +1,6 @@
-//! What is worth trying next?
+//! The hint that suggests what to try next.
 //!
-//! One line under the stage, chosen by what is seen at the cursor: it follows
-//! the reader through a first visit and stays of use after it.
+//! It is one line below the stage, chosen from the view at the cursor. It guides a first visit and stays useful later.
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
@@ -19,7 +18,7 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
     let up = |node: &&NodeView| node.liveness == Liveness::Up;
     let leader = view.leader();
     let members = view.members();
-    // Who was taken out would learn nothing from a restart.
+    // Only members count: a removed node would learn nothing from a restart.
     let stopped = |paused: bool| {
         let is = |node: &NodeView| match node.liveness {
             Liveness::Crashed | Liveness::Broken => !paused,

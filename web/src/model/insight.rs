@@ -1,4 +1,4 @@
-//! What is there to say about what is selected, and what has just happened?
+//! Explanations of the selection, and the list of recent events.
 //!
 //! Texts come from the lab (`trace::why`, `trace::narrate`); here they are
 //! looked up among the records before the cursor. Searches are bounded, so that
@@ -24,44 +24,44 @@ use crate::words::insight as words;
 /// Every entry that was ever written, by position and term.
 pub type Written = LiteMap<(LogIndex, Term), Arc<Entry>>;
 
-/// What the inspector says about the selection.
+/// The inspector's explanations of the selection.
 #[derive(Debug, Default)]
 pub struct Insight {
     /// Questions and their answers.
     pub why: Vec<Why>,
-    /// What led to the first of them, latest first.
+    /// The causes of the first answer, latest first.
     pub chain: Vec<Link>,
-    /// Who makes the selected entry committed, or holds it so far.
+    /// The nodes that commit the selected entry, or hold it so far.
     pub support: Option<(LogIndex, Support)>,
-    /// Whom a leader has heard.
+    /// The responses that a leader has received.
     pub rounds: Option<Rounds>,
     /// How the selected node lies.
     pub lies: Option<Lies>,
     /// A node's applied index and the contents of its state machine.
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
-    /// Why the selected message is not on its way yet, where it leaves later.
+    /// The reason why the selected message has not left yet, if it leaves later.
     pub unsent: Option<Unsent>,
 }
 
-/// What a message waits for that has not left.
+/// The reason why a message has not left yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsent {
     /// It leaves at this time.
     Until(Time),
-    /// Its sender's disk.
+    /// It waits for its sender's disk.
     Disk,
 }
 
 /// How a node lies at the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lies {
-    /// Since when it lies at all.
+    /// The time at which it began to lie.
     pub since: Time,
-    /// Since when it lies like this.
+    /// The time at which it began to use these tricks.
     pub at: Time,
-    /// Its tricks, as commands have them.
+    /// Its tricks, by their names in commands.
     pub tricks: Vec<String>,
-    /// Whom it deceives.
+    /// The endpoints that it deceives.
     pub against: Vec<Endpoint>,
 }
 
@@ -74,12 +74,12 @@ pub struct Why {
     pub answer: Explanation,
 }
 
-/// A line of what has happened.
+/// One line in the list of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     /// The record.
     pub id: RecordId,
-    /// When.
+    /// Its time.
     pub at: Time,
     /// A short description.
     pub text: String,
@@ -87,16 +87,16 @@ pub struct Line {
     pub headline: bool,
 }
 
-/// At most this many records back are searched: beyond, an answer is no longer about now.
+/// The most records to search backwards. An older answer no longer explains the present.
 const SEARCHED: u64 = 6_000;
 /// At most this many lines are listed.
 const LINES: usize = 9;
-/// Of them, so many are of what turned the run: crashes, elections, cuts.
+/// How many of those lines are reserved for turning points: crashes, elections and cuts.
 const TURNS: usize = 4;
 /// At most this many links of a chain are listed.
 const LINKS: usize = 12;
 
-/// What there is to say about `selection` at a position.
+/// Explains `selection` at a position.
 #[must_use]
 pub fn about(
     timeline: &Timeline,
@@ -122,13 +122,13 @@ pub fn about(
             insight.state = state_of(view, node, earlier);
             insight.lies = lies(timeline, position, node);
             insight.rounds = (view.presentation().rounds)(&mut newest_first(), &lookup, view, node);
-            // What took a vote, or never gave it, may be long ago: marks lead to it.
+            // The reason why a node has no vote may lie far back, so marks lead to it.
             let epochs: Vec<&Record> = marked(timeline, position, MarkKind::Epoch).collect();
             let mut crashes: Vec<&Record> = marked(timeline, position, MarkKind::Crash).collect();
             crashes.reverse();
             let earlier = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
             let role = why_role(newest_first().chain(earlier), lookup, view, node);
-            // Who leads in the place of another one has its answer.
+            // A leader that replaced another one is already explained.
             if let Some(mut answer) = role.filter(|_| insight.why.is_empty() || view.leader() != Some(node)) {
                 let crashed =
                     |(at, of): &(Time, NodeId)| lookup(answer.record).is_some_and(|told| crashed_by(told, *of, *at));
@@ -138,7 +138,7 @@ pub fn about(
                 origin = Some(answer.record);
                 insight.why.push(Why { question: words::role(view, node), answer: answer.explanation });
             }
-            // Who began it is found by its mark: it may be long ago.
+            // The epoch's start may lie far back, so its mark leads to it.
             if let Some(record) = epochs.last() {
                 origin.get_or_insert(record.id);
                 insight
@@ -161,7 +161,7 @@ pub fn about(
             if let Selection::Message(id, copy) = selected {
                 insight.unsent = unsent(timeline, view, position, id, copy);
             }
-            // What has not happened yet has no reasons yet.
+            // A future record is not explained yet.
             if timeline.find(id).is_some_and(|found| found >= position) {
                 return insight;
             }
@@ -170,7 +170,7 @@ pub fn about(
                 insight
                     .why
                     .push(Why { question: words::HAPPENED.into(), answer: why::explain(record, view.runs(), lookup) });
-                // Of a commit the copies or the proofs are the reason.
+                // A commit is explained by its copies or its proofs.
                 if let Body::Decided { index, .. } = record.body
                     && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
                     && let Some(answer) = why_committed(newest_first(), view, node, index)
@@ -187,8 +187,8 @@ pub fn about(
     insight
 }
 
-/// Who led before and who leads now, where that is asked: of either of them, or where nothing is selected and leaders do
-/// not take turns anyway.
+/// The previous and the current leader, if the change needs explaining: one of them is selected, or nothing is selected
+/// and leaders do not rotate.
 fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
     let mut bands = timeline.terms().iter().rev().filter(|band| band.from <= view.at).map(|band| band.leader);
     let now = bands.next().filter(|now| view.leader() == Some(*now))?;
@@ -201,7 +201,7 @@ fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selecti
     asked.then_some((before, now))
 }
 
-/// The records up to the moment at which a node began to lead last, newest first.
+/// The records up to the moment at which a node last became leader, newest first.
 fn since_it_leads(timeline: &Timeline, leader: NodeId) -> impl Iterator<Item = &Record> {
     let marks = timeline.marks().iter().rev();
     let began = marks.clone().find(|mark| mark.kind == MarkKind::Leader && mark.node == Some(leader));
@@ -223,7 +223,7 @@ fn is_committed(view: &View, node: NodeId, index: LogIndex) -> bool {
     decided || here.status.commit >= index && here.last_index() >= index
 }
 
-/// Whether a record is the crash that a person has asked for at a time. A live cluster takes a moment.
+/// Whether a record is the crash that the user requested at a time. A live cluster reacts with a delay.
 fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
     /// In microseconds.
     const MOMENT: u64 = 2_000_000;
@@ -231,7 +231,7 @@ fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
     record.node == Some(node) && matches!(record.body, Body::Crashed { .. }) && soon
 }
 
-/// What a copy of a message waits for, where it has not left at a position.
+/// The reason why a copy of a message has not left at this position, if it has not.
 fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<Unsent> {
     // A message that the network drops at once has no departure.
     let sent = || timeline.find(id).map(|record| record + 1);
@@ -260,8 +260,8 @@ fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
     told
 }
 
-/// The last things that happened before a position, latest first. What turned the run stays among them until something
-/// else does, however many heartbeats have passed since.
+/// The latest events before a position, latest first. Turning points stay in the list until newer ones replace them,
+/// however many heartbeats have passed since.
 #[must_use]
 pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
     let newest = (position.saturating_sub(SEARCHED / 10)..position).rev();

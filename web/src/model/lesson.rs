@@ -1,4 +1,4 @@
-//! Where in a lesson is the learner, and does the run agree with them?
+//! The learner's place in a lesson, and the check of each prediction against the run.
 //!
 //! A lesson is a scenario with pages (`lessons`). The moment at which a page
 //! begins and the choices of its question go to the source as expectations. The
@@ -16,32 +16,32 @@ use crate::scenarios::{self, Built};
 use crate::scene::motion::Micros;
 use crate::source::{Expectation, Request};
 
-/// The moment at which a page begins is looked for up to here: a change by hand may keep it away.
+/// The search for a page's start ends at this time, because a manual change may prevent that moment.
 const LATEST: Micros = 20_000_000.0;
 
-/// Where the learner is.
+/// The learner's place in a lesson.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Lesson {
     /// The scenario with its pages.
     pub of: &'static Built,
-    /// Which page is open.
+    /// The open page.
     pub page: usize,
-    /// What the learner has predicted.
+    /// The learner's prediction.
     pub chosen: Option<usize>,
-    /// What the run says to that.
+    /// The run's answer.
     pub outcome: Outcome,
     /// Whether the panel was a sheet that gave way to the stage.
     gave_way: bool,
 }
 
-/// What a run says to a question.
+/// A run's answer to a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing yet, at the cursor.
+    /// Not decided yet at the cursor.
     Open,
     /// This choice came true first.
     Came(usize),
-    /// None of them, which a change by hand can bring about.
+    /// No choice came true. A manual change can cause this.
     None,
 }
 
@@ -50,7 +50,7 @@ impl Lesson {
         Self { of, page, chosen: None, outcome: Outcome::Open, gave_way: false }
     }
 
-    /// What the open page says.
+    /// The open page.
     #[must_use]
     pub fn shown(&self) -> &'static Page {
         &self.of.lesson[self.page]
@@ -66,7 +66,7 @@ impl Lesson {
         is_same(&self.run(), scenario)
     }
 
-    /// The moment at which the page begins, where it names one, and the choices, as expectations.
+    /// The page's start, if it names one, and its choices, as expectations.
     fn expectations(&self) -> String {
         let Page { when, choices, .. } = self.shown();
         let moment = match when.chars().next() {
@@ -96,8 +96,8 @@ pub fn read(progress: &str, id: &str) -> usize {
     progress.split(' ').find_map(pages).unwrap_or(0)
 }
 
-/// What a visit goes on with: the lesson that was read last or one behind it, if there are pages left to read; else the
-/// first scenario behind the lessons.
+/// The scenario that a visit resumes: the last read lesson or a later one with unread pages, or else the first scenario
+/// after the lessons.
 #[must_use]
 pub fn next(progress: &str) -> &'static Built {
     // The most recently read lesson is last.
@@ -108,14 +108,14 @@ pub fn next(progress: &str) -> &'static Built {
 }
 
 impl Model {
-    /// The lesson of the run that is seen.
+    /// The lesson of the current run.
     #[must_use]
     pub fn lesson(&self) -> Option<Lesson> {
         self.lesson.filter(|lesson| lesson.of.title == self.name())
     }
 
-    /// The lesson that a run belongs to, at a page that has this very run. Where the run was changed, as by another seed,
-    /// the page stays.
+    /// The lesson of a run, at a page that has exactly this run. If the run was changed, for example by another seed,
+    /// the current page stays.
     pub(super) fn lesson_of(&self, whole: &Document) -> Option<Lesson> {
         let of = taught_in(whole)?;
         let pages = core::iter::once(read(&self.progress, of.id)).chain(0..).take(of.lesson.len() + 1);
@@ -145,7 +145,7 @@ impl Model {
             return self.arrive();
         }
         if self.cursor.known > LATEST {
-            // It does not come in this run.
+            // The page's start does not occur in this run.
             self.goal = Some(Goal::FirstDeadline);
             return self.arrive();
         }
@@ -159,7 +159,7 @@ impl Model {
         self.turn(of, if read < of.lesson.len() { read } else { 0 })
     }
 
-    /// Opens a page with its own run; behind the last one, what follows the lesson in the list.
+    /// Opens a page with its own run. After the last page, opens the next entry in the list.
     pub(super) fn turn(&mut self, of: &'static Built, page: usize) -> Vec<Effect> {
         let mut effects = Vec::new();
         if page > read(&self.progress, of.id) {
@@ -171,7 +171,7 @@ impl Model {
             effects.extend(self.open(Document::from(scenarios::after(of).toml).prolonged(), None));
             return effects;
         }
-        // What only turns a page leaves nothing to take back; what was done by hand does.
+        // Turning a page leaves nothing to undo, unless the user has changed the run.
         let untouched = self.lesson().is_some_and(|lesson| lesson.is_of(&self.scenario));
         if !self.scenario.is_empty() && !untouched {
             self.remember(self.now());
@@ -180,7 +180,7 @@ impl Model {
         let same = self.lesson.replace(lesson).is_some_and(|before| before.of.id == of.id);
         effects.extend(self.begin(lesson.run(), None));
         if same {
-            // The stage keeps the old picture for the moment that it takes.
+            // The stage keeps the old picture during the short computation.
             self.opening = None;
         }
         effects
@@ -217,12 +217,12 @@ impl Model {
         })
     }
 
-    /// Time does not pass the moment that decides.
+    /// Limits a time to the moment that decides the question.
     pub(super) fn up_to_decision(&self, time: Micros) -> Micros {
         self.decided().map_or(time, |(at, _)| time.min(at.max(self.cursor.time)))
     }
 
-    /// Says what the run says to a prediction, once the cursor has come there.
+    /// Reveals the answer to a prediction once the cursor reaches the deciding moment.
     pub(super) fn reveal(&mut self) -> Option<Effect> {
         let (_, outcome) = self.decided().filter(|(at, _)| self.cursor.time >= *at)?;
         let lesson = self.lesson.as_mut()?;

@@ -1,4 +1,4 @@
-//! Do the lessons say what their runs do, and does time pass at a pace that people can follow?
+//! Checks that lessons agree with their runs, and that playback has a pace that people can follow.
 
 use quorumscope_lab::trace::timeline::MarkKind;
 
@@ -12,7 +12,7 @@ use crate::scenarios::{self, Built, LESSONS};
 /// A frame of a common screen.
 const FRAME_MS: f64 = 16.0;
 
-/// Plays until the page stands still by itself; how long that took to watch, in milliseconds.
+/// Plays until the page pauses by itself. Returns the viewing time in milliseconds.
 fn watch(page: &mut Page) -> f64 {
     let mut watched = 0.0;
     while page.model.playing {
@@ -29,7 +29,7 @@ fn open(lesson: &Built) -> Page {
     page
 }
 
-/// Opens a page of a lesson, predicts a choice and watches; what the run said.
+/// Opens a page of a lesson, predicts a choice and plays. Returns the run's answer.
 fn predict(page: &mut Page, number: usize, choice: usize) -> Outcome {
     page.run(Action::Turn(number));
     page.run(Action::Predict(choice));
@@ -38,7 +38,7 @@ fn predict(page: &mut Page, number: usize, choice: usize) -> Outcome {
     lesson.outcome
 }
 
-/// What each page explains: the texts are written for these answers, and the runs have to give them.
+/// The answer that each page explains. The texts are written for these answers, so the runs must give them.
 const EXPLAINED: [&[usize]; 9] = [
     &[3, 0, 1, 1],
     &[1, 0, 1, 0],
@@ -129,7 +129,7 @@ fn a_lesson_is_left_and_resumed_where_it_was() {
     assert_eq!(page.model.lesson(), None);
     page.run(Action::Open { scenario: LESSONS[3].toml.into(), at: None });
     assert_eq!(page.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some(("figure-8", 2)));
-    // Behind the last page the next lesson begins, and the whole lesson counts as read.
+    // After the last page the next lesson begins, and the whole lesson counts as read.
     page.run(Action::Turn(LESSONS[3].lesson.len()));
     assert_eq!(page.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some((LESSONS[4].id, 0)));
     assert_eq!(lesson::read(&page.model.progress, "figure-8"), LESSONS[3].lesson.len());
@@ -230,9 +230,9 @@ fn every_scenario_opens_at_its_key_moment_with_a_line_that_says_what_to_look_at(
 
 #[test]
 fn what_committed_means_and_why_a_minority_cannot_commit_is_learnt_in_ten_minutes() {
-    /// Who reads something new, in another language perhaps.
+    /// The speed of a reader who is new to the subject, and perhaps to the language.
     const WORDS_A_MINUTE: f64 = 130.0;
-    /// To decide, and to turn the page.
+    /// The time to decide and to turn the page.
     const THINKS_MS: f64 = 6_000.0;
     let mut minutes = 0.0;
     for lesson in &LESSONS[..2] {

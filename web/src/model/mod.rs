@@ -1,4 +1,4 @@
-//! What does the page know, and how does it change?
+//! The page's state and its reducer.
 //!
 //! [`Model::update`] is the only reducer. It takes an action and returns effects, so all logic runs in native tests.
 //! The components draw the model and send actions, and the application executes the effects. `playing` handles time and
@@ -47,61 +47,61 @@ use speed::Speed;
 pub struct Model {
     /// The records and the cursor on them.
     pub cursor: Cursor,
-    /// What the source can do.
+    /// The source's capabilities.
     pub offers: Offers,
-    /// The scenario, with what was done by hand as steps of it.
+    /// The scenario, including the user's edits as steps.
     pub scenario: Document,
-    /// The file that the records come from, where they do not come from a source.
+    /// The name of the trace file, if the records come from one.
     pub file: Option<String>,
-    /// The names of all that edges are asked to hold in it.
+    /// The names that edges subscribe to in the scenario.
     pub subscribed: Shared<Vec<String>>,
     /// The results of the scenario's expectations.
     pub expectations: Shared<Vec<Expectation>>,
-    /// Whether time passes.
+    /// Whether playback is running.
     pub playing: bool,
-    /// How fast.
+    /// The playback speed.
     pub speed: Speed,
     /// Whether the cursor stays at the end of a live stream.
     pub following: bool,
-    /// What the inspector shows.
+    /// The selection, which the inspector shows.
     pub selection: Option<Selection>,
-    /// What is said about it.
+    /// The explanations of the selection.
     pub insight: Shared<Insight>,
-    /// Counts the runs that were opened: what is typed beside one does not stay beside the next.
+    /// Counts the opened runs, so that typed input resets with each run.
     pub run: u32,
-    /// What is looked for, while the field for it is open.
+    /// The search, while its field is open.
     pub search: Option<Search>,
-    /// What is read aloud.
+    /// The text for screen readers.
     pub narration: String,
-    /// What a click on the stage means.
+    /// The tool that a click on the stage uses.
     pub tool: Tool,
-    /// Which views the stage shows.
+    /// The views on the stage.
     pub views: Views,
     /// The open sheet.
     pub sheet: Option<Sheet>,
-    /// Whether the page is shown to a hall: large, and one thing at a time.
+    /// Whether lecture mode is on: the page is large and shows one thing at a time.
     pub lecture: bool,
-    /// Whether nothing is shown, so that all look at the speaker.
+    /// Whether the screen is blank, so that the audience looks at the speaker.
     pub blank: bool,
     /// Whether the stage has room for two views.
     pub has_two: bool,
-    /// What who shared this run says to who opens it.
+    /// The note attached to a share link.
     pub note: String,
     /// Whether the theme is dark.
     pub dark: bool,
-    /// Whether things travel or step.
+    /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// A line that passes.
+    /// The temporary notice.
     pub notice: Option<Notice>,
     /// How much time the timeline shows.
     pub window: Option<Micros>,
     /// How much time the lanes show.
     pub span: Micros,
-    /// Whether a live cluster is gone, and if so whether it never let the page in.
+    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
     pub gone: Option<bool>,
     /// How far the learner is in each lesson.
     pub progress: String,
-    /// What is typed in the list of scenarios, and which of those that fit is marked; `None` while it is closed.
+    /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
     /// The lesson that is open.
     lesson: Option<Lesson>,
@@ -111,23 +111,23 @@ pub struct Model {
     pending: Vec<(Time, String)>,
     /// Steps that were skipped, and why.
     skipped: Vec<(Time, String)>,
-    /// Whom a person has crashed, and when.
+    /// The nodes that the user has crashed, with the times.
     crashed: Vec<(Time, NodeId)>,
-    /// What was last asked of a live cluster.
+    /// The last command sent to the source.
     commanded: Option<Command>,
     undo: Vec<Past>,
     redo: Vec<Past>,
     acting: Option<Past>,
     asked: Micros,
-    /// How many runs were asked for that have not begun: the last of them will be seen.
+    /// The number of requested runs that have not opened yet. The page will show the last one.
     awaited: u32,
     goal: Option<Goal>,
-    /// Where a leg began that ends at the next mark.
+    /// The start position of a leg that plays to the next mark.
     leg: Option<u64>,
-    /// The name of a run that was asked for and is not seen yet, and the time at which it will be.
+    /// The name of a requested run that is not shown yet, and the time at which it will open.
     opening: Option<(String, Micros)>,
     finished: bool,
-    /// Where the run was opened, if nothing else named a moment.
+    /// The time at which the run opened, unless a link or an action named one.
     key: Option<Micros>,
     /// Whether time passes quickly.
     hurries: bool,
@@ -135,10 +135,10 @@ pub struct Model {
     silent_ms: f64,
 }
 
-/// A line that passes, perhaps with the offer to undo.
+/// A temporary notice, perhaps with an offer to undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// What it says.
+    /// Its text.
     pub text: String,
     /// Whether it is bad news.
     pub bad: bool,
@@ -146,10 +146,10 @@ pub struct Notice {
     pub undo: bool,
 }
 
-/// A run that is being computed, and not seen before it has come far enough.
+/// A run that is being computed. The page shows it once it reaches its opening moment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Computing {
-    /// What it is called.
+    /// Its name.
     pub name: String,
     /// How far it has come.
     pub known: Micros,
@@ -157,7 +157,7 @@ pub struct Computing {
     pub until: Micros,
 }
 
-/// What happens to the page.
+/// An input of the reducer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// A frame is due, this many milliseconds after the last.
@@ -176,72 +176,72 @@ pub enum Action {
     Seek(Micros),
     /// Play up to the next mark.
     LeadOn,
-    /// Lecture mode, or back.
+    /// Turn lecture mode on or off.
     Lecture(bool),
-    /// Show nothing, so that all look at the speaker, or everything again.
+    /// Blank the screen, so that the audience looks at the speaker, or restore it.
     Blank(bool),
-    /// Another note to who opens a link of this run.
+    /// Set the note attached to a share link.
     Note(String),
-    /// To the end of what is known; a live stream is followed again.
+    /// To the end of the known records. A live stream is followed again.
     ToEnd,
-    /// Another speed.
+    /// Set the speed.
     Speed(Speed),
     /// A wider or a narrower window of time.
     Zoom(f64),
     /// More or less time in the lanes.
     Span(f64),
-    /// Look for something, or for nothing any more.
+    /// Set the search text, or close the search.
     Search(Option<String>),
-    /// To the next place that was found, or the one before.
+    /// To the next or the previous search hit.
     Hit {
-        /// Which of the two.
+        /// Whether to go to the next one.
         forward: bool,
     },
     /// Show something in the inspector, or nothing.
     Select(Option<Selection>),
-    /// Another meaning of clicks.
+    /// Choose the tool for clicks.
     Tool(Tool),
     /// Add a node to the side of a partition, or take it out.
     Choose(NodeId),
     /// Split the chosen nodes off.
     Split,
-    /// Other views.
+    /// Choose the views.
     Views(Views),
     /// Open or close a sheet.
     Sheet(Option<Sheet>),
-    /// The other theme.
+    /// Switch the theme.
     ToggleTheme,
     /// Do something to the cluster, at the cursor.
     Act(Command),
-    /// Take back what was done last.
+    /// Undo the last edit.
     Undo,
-    /// Do it again.
+    /// Redo it.
     Redo,
-    /// Another scenario; `at` is where the cursor goes, or else the scenario's key moment.
+    /// Open a scenario at the time `at`, or else at its key moment.
     Open {
-        /// Which.
+        /// The scenario.
         scenario: Document,
-        /// Where the cursor goes.
+        /// The cursor's time.
         at: Option<Micros>,
     },
     /// A run from a file.
     Trace(Trace),
-    /// Run the scenario of that file, from the moment on that is seen.
+    /// Run the file's scenario again, from the current moment.
     RunAgain,
-    /// Hand the records out as a file.
+    /// Save the records as a file.
     SaveTrace,
-    /// A scenario at the very moment that was left or shared.
+    /// Open a scenario at the exact moment that was left or shared.
     Return {
-        /// Which.
+        /// The scenario.
         scenario: Document,
-        /// Where the cursor goes.
+        /// The cursor's place.
         place: Place,
     },
-    /// To a page of the lesson that is open; behind the last one, what follows it in the list.
+    /// To a page of the open lesson. After the last page, to the next entry in the list.
     Turn(usize),
     /// The learner predicts this choice.
     Predict(usize),
-    /// What is typed in the list of scenarios, and which one is marked; `None` closes it.
+    /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
     List(Option<(String, usize)>),
     /// The source has answered.
     Answered(Answer),
@@ -250,11 +250,11 @@ pub enum Action {
         /// Whether it opens in lecture mode.
         lecture: bool,
     },
-    /// Say something that passes.
+    /// Show a temporary notice, or remove it.
     Notice(Option<Notice>),
 }
 
-/// What is to be done outside.
+/// An effect that the application performs for the reducer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Ask the source.
@@ -264,22 +264,22 @@ pub enum Effect {
         /// Whether it opens in lecture mode.
         lecture: bool,
     },
-    /// Hand the run out as a file.
+    /// Save the run as a file.
     Save,
-    /// Show what the run said to a prediction, where it lies out of sight.
+    /// Scroll the answer to a prediction into view.
     ShowAnswer,
-    /// Keep how far the learner is in each lesson.
+    /// Store the learner's progress in each lesson.
     KeepProgress(String),
-    /// Keep the theme.
+    /// Store the theme.
     KeepTheme {
         /// Dark or light.
         dark: bool,
     },
 }
 
-/// So much time the lanes show at first: a request of PBFT, from the client and back, in the usual network.
+/// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
 const SPAN: Micros = 120_000.0;
-/// Less would be one message, more would be none that can be told apart.
+/// A shorter span would show a single message, and a longer one would blur all messages.
 const LEAST_SPAN: Micros = 3_750.0;
 const MOST_SPAN: Micros = 3_840_000.0;
 /// A line is read aloud no sooner than this after the one before, in milliseconds.
@@ -342,7 +342,7 @@ impl Model {
         }
     }
 
-    /// Takes one action and says what is to be done outside.
+    /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
         let mut effects = self.reduce(action);
@@ -366,7 +366,7 @@ impl Model {
         }
     }
 
-    /// Finds what is to be said, where the selection or the position changed.
+    /// Updates the explanations and the narration if the selection or the position has changed.
     fn tell(&mut self) {
         let now = (self.cursor.shown, self.selection);
         if self.told == now {
@@ -411,7 +411,7 @@ impl Model {
                 self.following = !self.offers.past;
                 self.playing |= self.following;
                 if self.following {
-                    // It may speak of the past that was looked at.
+                    // The notice may refer to the past moment that the user was viewing.
                     self.notice = None;
                 }
                 self.cursor.seek(self.cursor.known, self.linger());

@@ -1,4 +1,4 @@
-//! Does the page say of a moment what is true at it, and nothing of what comes later?
+//! Checks that the page describes each moment correctly, and reveals nothing that comes later.
 
 use std::collections::VecDeque;
 

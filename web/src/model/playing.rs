@@ -1,9 +1,8 @@
-//! How does time pass, and where does the cursor go?
+//! Playback and cursor movement.
 //!
-//! Frames move the cursor while the page plays; steps and jumps move it by
-//! hand. While nothing happens that is worth a line, time passes quickly, and it
-//! is slow again before something does. Where the records for it are not there
-//! yet, they are asked for, and a goal is kept until they have come.
+//! Frames move the cursor during playback; steps and jumps move it by hand. Playback speeds up while no event has a
+//! line, and slows down before the next one. If records are missing, the model requests them and keeps a goal until
+//! they arrive.
 
 use super::cursor::{Place, instant};
 use super::search::Search;
@@ -12,18 +11,18 @@ use super::{Effect, Model};
 use crate::scene::motion::Micros;
 use crate::source::Request;
 
-/// How much of a run is made at first, and how much further than the cursor it stays.
+/// The length of run that is computed at first, and its lead over the cursor.
 pub(super) const AHEAD: Micros = 1_500_000.0;
-/// A run opens so long before its key moment, in milliseconds at the speed that suits it.
+/// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(super) const BEFORE_MS: f64 = 900.0;
-/// So far ahead of the cursor the run is known at least, so that the end of a silence is.
+/// The least lead of the known run over the cursor, so that the end of a silence is known in time.
 const FORESIGHT: Micros = 600_000.0;
-/// A frame that comes later than this was not late but asleep: time does not jump.
+/// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
 const LONGEST_FRAME_MS: f64 = 100.0;
 /// How far a live cluster is shown behind its newest record, so that arrivals are known when they are drawn.
 const LIVE_DELAY: Micros = 120_000.0;
 
-/// Where the cursor goes once the records are there.
+/// The cursor's destination once the records have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Goal {
     /// Just before the first timer runs out.
@@ -34,7 +33,7 @@ pub(super) enum Goal {
     Place(Place),
     /// One event further.
     Step,
-    /// To the next mark, or else the end of what is known.
+    /// The next mark, or else the end of the known records.
     Mark,
 }
 
@@ -63,14 +62,14 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// The end of the silence that the cursor is in: nothing before it has a line. `None` where time passes as usual.
+    /// The end of the silence around the cursor, in which no event has a line. `None` if time passes as usual.
     fn silence(&mut self) -> Option<Micros> {
         if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
         }
         let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
         let next = self.cursor.next_line();
-        // Behind the last step nothing may ever happen again: there is nothing to hurry to.
+        // After the last step nothing may ever happen again, so there is nothing to hurry to.
         let last_step = self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
         if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
             return None;
@@ -84,7 +83,7 @@ impl Model {
         self.playing && self.hurries
     }
 
-    /// Asks for more of the run where the cursor comes near the end of what is known.
+    /// Requests more of the run if the cursor nears the end of the known records.
     pub(super) fn keep_ahead(&mut self) -> Vec<Effect> {
         let ahead = AHEAD.min(self.speed.span(4_000.0)).max(FORESIGHT);
         if !self.offers.past || self.cursor.time + ahead <= self.asked || self.finished {
@@ -102,7 +101,7 @@ impl Model {
         self.leg = None;
     }
 
-    /// Goes to a time; more of the run is made where it is not known so far.
+    /// Seeks to a time, and requests more of the run if necessary.
     pub(super) fn seek(&mut self, time: Micros) -> Vec<Effect> {
         self.following = false;
         self.leg = None;
@@ -118,7 +117,7 @@ impl Model {
     /// Advances like a presenter: plays to the next mark and pauses, or jumps there if already playing. Plays only the
     /// end of a long idle period.
     pub(super) fn lead_on(&mut self) -> Vec<Effect> {
-        /// So much is played before a mark, in milliseconds of real time: an election.
+        /// The playback time before a mark, in milliseconds of real time: the length of an election.
         const LEAD_MS: f64 = 4_000.0;
         if !self.offers.past || (self.playing && self.leg.is_some()) {
             return self.jump(true);
@@ -169,7 +168,7 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// To a place that was found, with what was found there selected.
+    /// Goes to a search hit and selects it.
     pub(super) fn go_to_hit(&mut self, forward: bool) -> Vec<Effect> {
         let next = |search: &Search| search.next(self.cursor.position, self.selection, forward);
         let Some(hit) = self.search.as_ref().and_then(next) else { return Vec::new() };
@@ -179,20 +178,20 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// Right after the event of the next mark: then feed and picture tell the same.
+    /// The position right after the next mark's event. There the list of events and the picture agree.
     fn mark_after(&self, position: u64) -> Option<u64> {
         let mut targets = self.cursor.marks.marks.iter().map(|mark| mark.position);
         targets.find(|target| *target > position).map(|target| self.cursor.after_event(target))
     }
 
-    /// The same, of the last mark whose event is over before the cursor.
+    /// The position right after the last mark's event that ends before the cursor.
     fn mark_before(&self) -> Option<u64> {
         let position = self.cursor.position;
         let before = self.cursor.marks.marks.iter().rev().map(|mark| mark.position).filter(|at| *at < position);
         before.map(|target| self.cursor.after_event(target)).find(|target| *target < position)
     }
 
-    /// Moves the cursor to where it was to go, once the records are there.
+    /// Moves the cursor to its goal once the records have arrived.
     pub(super) fn arrive(&mut self) -> Vec<Effect> {
         match self.goal {
             Some(Goal::Place(place)) if self.cursor.known >= place.time => {

@@ -1,6 +1,6 @@
-//! What do the parts of the page ask of the model?
+//! The model's queries for the components.
 //!
-//! All here is worked out from what the model holds, and changes nothing.
+//! They derive their results from the model and change nothing.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::trace::face;
@@ -11,17 +11,17 @@ use crate::scenarios;
 use crate::scene::motion::Micros;
 use crate::source::{Expectation, Offers};
 
-/// How long something that happened shows, in milliseconds of real time.
+/// How long a past event stays visible, in milliseconds of real time.
 const LINGER_MS: f64 = 1_400.0;
 
 impl Model {
-    /// What the run's board is called, where its nodes may lie and it has one.
+    /// The name of the run's board, if it has one.
     #[must_use]
     pub fn board_kind(&self) -> Option<&'static str> {
         face::board_kind(&self.cursor.view)
     }
 
-    /// Which views the stage shows for this run.
+    /// The views that the stage shows for this run.
     #[must_use]
     pub fn shown_views(&self) -> Views {
         match self.views.shown(self.board_kind().is_some()) {
@@ -30,7 +30,7 @@ impl Model {
         }
     }
 
-    /// What just happened, for a hall: one sentence.
+    /// In lecture mode, the latest event as one sentence.
     #[must_use]
     pub fn sentence(&self) -> Option<String> {
         let line = self.cursor.lines.iter().find(|line| line.headline).map(|line| &line.text);
@@ -38,20 +38,20 @@ impl Model {
         told.filter(|told| self.lecture && !told.is_empty()).cloned()
     }
 
-    /// What can be done to what is shown.
+    /// The capabilities that apply to the current view.
     #[must_use]
     pub fn offered(&self) -> Offers {
         self.offers.within(&self.cursor.view)
     }
 
-    /// The run that was asked for, while it is not seen: what is on the stage is another one, or nothing.
+    /// The requested run, while it is not shown yet. The stage then shows another run, or nothing.
     #[must_use]
     pub fn computing(&self) -> Option<Computing> {
         let (name, until) = self.opening.as_ref()?;
         Some(Computing { name: name.clone(), known: self.cursor.known, until: *until })
     }
 
-    /// What the run is called that is seen, or before any is, the one that is computed.
+    /// The name of the shown run. Before the first is shown, the name of the run being computed.
     #[must_use]
     pub fn name(&self) -> String {
         match &self.opening {
@@ -60,7 +60,7 @@ impl Model {
         }
     }
 
-    /// What to look at next, or the learner's question, while the run is still paused where it opened.
+    /// The first suggestion or the lesson's question, while the run is still paused at its opening moment.
     #[must_use]
     pub fn look(&self) -> Option<&'static str> {
         if self.playing || self.key != Some(self.cursor.time) {
@@ -79,19 +79,19 @@ impl Model {
         self.expectations.iter().map(|expected| expected.held.filter(|_| settled(expected))).collect()
     }
 
-    /// Whether there is something to take back.
+    /// Whether there is an edit to undo.
     #[must_use]
     pub fn can_undo(&self) -> bool {
         !self.undo.is_empty()
     }
 
-    /// Whether there is something to do again.
+    /// Whether there is an edit to redo.
     #[must_use]
     pub fn can_redo(&self) -> bool {
         !self.redo.is_empty()
     }
 
-    /// How long something that happened shows, in microseconds of the run.
+    /// How long a past event stays visible, in microseconds of the run.
     #[must_use]
     pub fn linger(&self) -> Micros {
         self.speed.span(LINGER_MS).min(400_000.0)
@@ -111,7 +111,7 @@ impl Model {
         }
     }
 
-    /// Operations that were asked for by the cursor and that no client has sent yet.
+    /// The operations requested up to the cursor that no client has sent yet.
     #[must_use]
     pub fn pending(&self) -> Vec<String> {
         let sent = |at: &Time, text: &String| {

@@ -1,7 +1,7 @@
-//! Where are the messages and events that a person looks for?
+//! Search for messages and events.
 //!
-//! A query finds places of the run; the timeline marks them, and one goes from
-//! one to the next. What comes later is looked at as it comes.
+//! A query finds hits in the run. The timeline marks them, and the user steps from one to the next. New records are
+//! searched as they arrive.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{RecordId, Time};
@@ -11,36 +11,36 @@ use quorumscope_lab::trace::timeline::Timeline;
 use super::selection::Selection;
 use crate::shared::Shared;
 
-/// A place that was found.
+/// A search hit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// When.
+    /// Its time.
     pub at: Time,
-    /// Where the cursor goes.
+    /// The cursor's position at the hit.
     pub position: u64,
-    /// What is selected there.
+    /// The selection at the hit.
     pub selection: Selection,
 }
 
-/// What is looked for, and where it is.
+/// A query and its hits.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
-    /// As it was typed.
+    /// The query as typed.
     pub text: String,
-    /// The places, in order of time.
+    /// The hits, in order of time.
     pub hits: Shared<Vec<Hit>>,
-    /// How many records were looked at, and the last of them: another one there means another run.
+    /// The number of searched records, and the last one's id. A different id at that position means another run.
     seen: (u64, Option<RecordId>),
 }
 
-/// At most this many of the last records are looked at: more would make typing slow.
+/// The search covers at most this many of the newest records. More would make typing slow.
 const SEARCHED: u64 = 60_000;
 
-/// More places than these are too many to go through.
+/// The most hits. No user steps through more.
 const HITS: usize = 2_000;
 
 impl Search {
-    /// Looks for something.
+    /// Starts a search.
     #[must_use]
     pub fn new(text: String, timeline: &Timeline) -> Self {
         let mut search = Self { text, ..Self::default() };
@@ -48,7 +48,7 @@ impl Search {
         search
     }
 
-    /// Looks at what has come since, or at all of another run.
+    /// Searches the new records, or all records of another run.
     pub fn follow(&mut self, timeline: &Timeline) {
         let (mut from, last) = self.seen;
         let known = |position: u64| timeline.record(position).map(|record| record.id);
@@ -76,7 +76,7 @@ impl Search {
         self.hits = Shared::new(hits);
     }
 
-    /// The place after the one that is selected, or after a position; or the place before.
+    /// The next or previous hit, relative to the selected hit or else to the position.
     #[must_use]
     pub fn next(&self, position: u64, selection: Option<Selection>, forward: bool) -> Option<Hit> {
         let here = self.hits.iter().position(|hit| Some(hit.selection) == selection && hit.position <= position);
@@ -89,14 +89,14 @@ impl Search {
         self.hits.get(place).copied()
     }
 
-    /// Which of the places is selected, counted from 1.
+    /// The number of the selected hit, counted from 1.
     #[must_use]
     pub fn place(&self, selection: Option<Selection>) -> Option<usize> {
         self.hits.iter().position(|hit| Some(hit.selection) == selection).map(|place| place + 1)
     }
 }
 
-/// A message is seen from when it leaves, an event once it has happened.
+/// The hit for a record. A message is visible once it leaves, and an event once it has happened.
 fn hit(timeline: &Timeline, record: &Record, after: u64) -> Hit {
     let message = matches!(record.body, Body::Sent { .. });
     let left = message.then(|| timeline.departure(record.id, 0)).flatten();
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
     use quorumscope_lab::scenario::{Run, Scenario};
 
-    /// A run of a second in which n3 crashes, as far as it is known at a time.
+    /// A one-second run in which n3 crashes, computed up to this time.
     fn timeline(milliseconds: u64) -> Timeline {
         let text = "name = \"search\"\nprotocol = \"raft\"\nnodes = 3\nseed = 4\nuntil = \"1s\"\n[[step]]\nat = \"700ms\"\ncrash = \"n3\"\n";
         let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");

@@ -1,10 +1,10 @@
-//! What does the reader look at, and what is being chosen?
+//! The selection, the tool, the views and the sheets.
 
 use std::collections::BTreeSet;
 
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId};
 
-/// What the inspector shows.
+/// The object that the inspector shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
     /// A node.
@@ -22,7 +22,7 @@ pub enum Selection {
 }
 
 impl Selection {
-    /// The node that keys and proposals mean.
+    /// The node that shortcuts and proposals apply to.
     #[must_use]
     pub fn node(self) -> Option<NodeId> {
         match self {
@@ -32,7 +32,7 @@ impl Selection {
     }
 }
 
-/// What a click on the stage means.
+/// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Tool {
     /// Selects.
@@ -42,24 +42,24 @@ pub enum Tool {
     Partition(BTreeSet<NodeId>),
 }
 
-/// Which views the stage shows.
+/// The views on the stage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Views {
-    /// The ring, and under it what tells most of the run: the board where it has one, else the log.
+    /// The ring, and below it the board if the run has one, or else the log.
     #[default]
     Both,
     /// The ring alone.
     Ring,
-    /// A lane a node over time, and under it what is under the ring.
+    /// One lane per node over time, and below them the board or the log.
     Lanes,
     /// The log alone.
     Log,
-    /// The board alone: who has said what, where nodes may lie.
+    /// The board alone: the votes that each replica has received.
     Board,
 }
 
 impl Views {
-    /// The next one round, in a run that has a board or has none, on a stage with room for two views or for one.
+    /// The next in the cycle of views. Skips the board if the run has none, and `Both` if the stage has no room.
     #[must_use]
     pub fn next(self, has_board: bool, has_two: bool) -> Self {
         match self {
@@ -93,7 +93,7 @@ impl Views {
         matches!(self, Self::Both | Self::Lanes)
     }
 
-    /// What a share link calls it.
+    /// Its name in a share link.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -105,7 +105,7 @@ impl Views {
         }
     }
 
-    /// The views that a share link means.
+    /// The views with this name in a share link.
     #[must_use]
     pub fn named(name: &str) -> Self {
         match name {
@@ -118,7 +118,7 @@ impl Views {
     }
 }
 
-/// Which panel is open as a sheet where there is no room beside the stage.
+/// A dialog, or a panel that opens over the stage if there is no room beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sheet {
     /// The scenario.
@@ -127,7 +127,7 @@ pub enum Sheet {
     Inspector,
     /// Keys and help.
     Help,
-    /// A link, and a note with it.
+    /// The dialog for a share link and its note.
     Share,
 }
 

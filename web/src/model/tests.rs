@@ -41,7 +41,7 @@ impl Page {
         }
     }
 
-    /// Goes to a time that may lie beyond what is known.
+    /// Seeks to a time that may lie beyond the known records.
     pub(super) fn seek(&mut self, time: Micros) {
         while self.model.cursor.known < time && !self.model.finished {
             self.run(Action::Seek(self.model.cursor.known));
@@ -223,7 +223,7 @@ fn an_operation_shows_as_waiting_before_its_client_has_a_session() {
     assert_eq!(page.model.pending(), Vec::<String>::new(), "the client has sent it");
 }
 
-/// A live cluster whose first record is as old as that.
+/// A live cluster whose first record is at 50 s.
 fn live() -> Model {
     let mut model = Model::new(Offers::LIVE, true, Pace::Smooth);
     let offers = Offers { crash: true, ..Offers::LIVE };
@@ -345,7 +345,7 @@ fn a_run_of_pbft_offers_nothing_of_raft_but_votes_and_lists_its_own_checks() {
     assert!(raft.model.offered().reads && raft.model.cursor.view.checked().contains(&"Election safety"));
 }
 
-/// The jump lands behind the event, where the node is in the state that the line above the picture tells of.
+/// The jump lands after the event, so the node is in the state that the line above the picture describes.
 #[test]
 fn at_a_mark_of_the_hybrid_the_feed_and_the_picture_tell_the_same() {
     use quorumscope_lab::trace::face::{Board, board};

@@ -1,4 +1,4 @@
-//! What is run, and how is it looked at?
+//! The top bar, which selects the scenario and the views.
 
 use yew::prelude::*;
 
@@ -12,7 +12,7 @@ use crate::model::{Action, Notice};
 use crate::parts::emits;
 use crate::words::{self, bar as texts};
 
-/// What the bar needs.
+/// The props of the bar.
 #[derive(PartialEq)]
 pub struct Props {
     /// The name of the run.
@@ -21,25 +21,25 @@ pub struct Props {
     pub scenario: Document,
     /// Whether the cluster is live.
     pub live: bool,
-    /// Whether the live cluster is gone, and if so whether it never let the page in.
+    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
     pub gone: Option<bool>,
-    /// Which views the stage shows.
+    /// The views on the stage.
     pub views: Views,
     /// Whether the stage has room for two of them.
     pub has_two: bool,
-    /// Whether the page is shown to a hall.
+    /// Whether lecture mode is on.
     pub lecture: bool,
-    /// What the run's board is called, where it has one.
+    /// The name of the run's board, if it has one.
     pub board: Option<&'static str>,
     /// Whether the theme is dark.
     pub dark: bool,
-    /// What is typed in the list of scenarios, and which one is marked.
+    /// The filter text of the scenario list, and its marked entry.
     pub list: Option<(String, usize)>,
     /// How far the learner is in each lesson.
     pub progress: String,
     /// Asks for another seed: this one, or the next.
     pub reseed: Callback<Option<u64>>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -108,7 +108,7 @@ pub(super) fn seed_field(
     let typed = {
         let (reseed, on) = (reseed.clone(), on.clone());
         Callback::from(move |event: Event| {
-            // What is no seed leaves the run as it is.
+            // An invalid seed leaves the run as it is.
             match js::field_text(&event).trim().parse().ok().filter(|seed| *seed < 1 << 53) {
                 Some(seed) => reseed.emit(Some(seed)),
                 None => on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), bad: true, undo: false }))),

@@ -21,35 +21,35 @@ use crate::scene::ring::hue;
 use crate::shared::Shared;
 use crate::words::{board as words, regions};
 
-/// What the board needs.
+/// The props of the board.
 #[derive(PartialEq)]
 pub struct Props {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
     /// Its width in pixels.
     pub width: f64,
     /// Whether it has the stage to itself.
     pub alone: bool,
-    /// What is selected.
+    /// The selection.
     pub selection: Option<Selection>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
 /// Pixels of the margins.
 const MARGINS: f64 = 32.0;
-/// Pixels of a cell, and of the gap beside it: under the ring; alone, where grids are many, and where they are few.
+/// Pixels of a cell and of its gap: below the ring, alone with many grids, and alone with few.
 const CELLS: [(f64, f64); 3] = [(14.0, 5.0), (19.0, 5.0), (29.0, 5.0)];
 /// Pixels of a column of a table, with its gap.
 const TABLE_COLUMN: f64 = 112.0;
-/// So many grids are few, and large where two of them have room beside each other.
+/// Up to this many grids are few. They are drawn large if two fit side by side.
 const FEW: usize = 4;
 /// Pixels of two large grids.
 const TWO: f64 = 560.0;
-/// How much larger a tree is that has a wide stage to itself.
+/// The scale of a tree that has a wide stage to itself.
 const LARGER: f64 = 1.45;
 
-/// Who has said what.
+/// Draws the board.
 pub fn board(props: &Props) -> Html {
     let width = props.width - MARGINS;
     let nodes = props.view.nodes.len();
@@ -128,7 +128,7 @@ fn grid(grid: &Grid, most: usize, props: &Props) -> Html {
     }
 }
 
-/// The class and the sign of how far something has come.
+/// The class and the sign for a stage of progress.
 fn progress(reached: Reached) -> (&'static str, &'static str) {
     match reached {
         Reached::Open => ("first open", ""),
@@ -200,7 +200,7 @@ fn count(column: &Column, first: Option<&'static str>) -> Html {
     html! { <td {class} title={told.clone()} aria-label={told}>{ text }</td> }
 }
 
-/// All boxes, those that follow later over those before.
+/// Draws the tree of blocks, later blocks over earlier ones.
 fn tree(tree: &Tree, nodes: usize, scale: f64) -> Html {
     if tree.blocks.is_empty() {
         return html! { <p class="nothing">{ words::NOTHING }</p> };

@@ -1,7 +1,7 @@
-//! What do clients ask, and does everything hold that must?
+//! The clients' operations and the checks.
 //!
-//! The lower part of the panel at the right: the clients' operations and what
-//! became of them, the form that asks for more, the checks.
+//! This is the lower part of the right panel: the operations with their results, the form for a new one, and the
+//! checks.
 
 use quorumscope_core::few;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
@@ -21,20 +21,20 @@ use crate::shared::Shared;
 use crate::source::{Expectation, Offers};
 use crate::words::{act, checks as words, inspect};
 
-/// What the clients' part needs.
+/// The props of the clients' section.
 #[derive(PartialEq)]
 pub struct ClientsProps {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
-    /// The node that a proposal goes to; the client chooses where there is none.
+    /// The node that a proposal goes to. With `None` the client chooses.
     pub to: Option<NodeId>,
-    /// The machine that is asked.
+    /// The state machine that receives the operations.
     pub machine: MachineKind,
     /// Operations that wait for a client to send them.
     pub pending: Vec<String>,
-    /// What the source can do.
+    /// The source's capabilities.
     pub offers: Offers,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -85,7 +85,7 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
             Some(word) => words::not_proven(verdict, word.by, word.equal, word.needed),
         },
         |(at, _, result)| {
-            // How a command that was answered early has fared is known later than its answer.
+            // The fate of a command with an early answer is known only after that answer, so show no duration.
             let took = if judged(operation) { Span(0) } else { *at - operation.asked };
             words::told(told_of(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
         },
@@ -97,8 +97,8 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
     }
 }
 
-/// What a client learned: a get and a case have an answer, everything else is done; what went wrong says so itself, and
-/// what was answered early is told as it was judged.
+/// The text for a client's result. A get, a workflow command and a failure show the result itself. Other successes, and
+/// early answers whose fate is known, show the verdict.
 fn told_of<'a>(
     operation: &OperationView,
     sign: Option<Sign>,
@@ -110,7 +110,7 @@ fn told_of<'a>(
     if result.is_empty() || judged(operation) || (plain && sign == Some(Sign::Plus)) { verdict } else { result }
 }
 
-/// Whether it was answered early and it is known by now what has become of it.
+/// Whether the operation was answered early and its fate is now known.
 fn judged(operation: &OperationView) -> bool {
     matches!(&operation.told, Some((_, Verdict::Early, _))) && operation.early != Some(Fate::Open)
 }
@@ -123,7 +123,7 @@ struct ProposeProps {
     on: Callback<Action>,
 }
 
-/// Set, get, delete; and the ways to read beside the log.
+/// The form for set, get and delete, and for reads that bypass the log.
 #[component]
 fn Propose(props: &ProposeProps) -> Html {
     let key = use_state(|| "x".to_owned());
@@ -166,7 +166,7 @@ fn Propose(props: &ProposeProps) -> Html {
     }
 }
 
-/// The ways to read beside the log, a button each.
+/// One button for each kind of read that bypasses the log.
 fn ways(protocol: ProtocolName, query: Option<&AnyCommand>, to: Option<NodeId>, on: &Callback<Action>) -> Vec<Html> {
     let ways = [
         (ReadHow::Index, "read-index", act::READ_INDEX),
@@ -195,7 +195,7 @@ struct OrderProps {
     on: Callback<Action>,
 }
 
-/// A command as text, for machines that have more of them than buttons could show; and a name to read beside the log.
+/// The form for machines with many commands: a command as text, and a name for reads that bypass the log.
 #[component]
 fn Order(props: &OrderProps) -> Html {
     let text = use_state(|| act::example(props.machine).to_owned());
@@ -247,18 +247,18 @@ fn Order(props: &OrderProps) -> Html {
     }
 }
 
-/// What the checks need.
+/// The props of the checks.
 #[derive(PartialEq)]
 pub struct ChecksProps {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
     /// The results of the scenario's expectations.
     pub expectations: Shared<Vec<Expectation>>,
-    /// What is settled of them at the cursor, one by one.
+    /// The verdict of each expectation at the cursor.
     pub verdicts: Vec<Option<bool>>,
-    /// Whether the run is not seen yet: then nothing is said of it.
+    /// Whether the run is still being computed. No checks are shown then.
     pub computing: bool,
-    /// What the source can do: a live cluster is not checked.
+    /// The source's capabilities. A live cluster is not checked.
     pub offers: Offers,
 }
 
@@ -271,11 +271,11 @@ pub fn checks(props: &ChecksProps) -> Html {
         return html! { <section class="checks" data-testid="checks"><h2>{ inspect::CHECKS }</h2><p class="quiet">{ words::COMPUTING }</p></section> };
     }
     let broken = |name: &str| props.view.violations.iter().find(|violation| same_property(&violation.property, name));
-    // Without edges there is nothing that could be wrong with them.
+    // Without edges, their property cannot fail and is not listed.
     let edges = !props.view.members().edges.is_empty();
     let checked = |name: &&&str| edges || **name != EDGE_STATE || broken(name).is_some();
     let properties = props.view.checked();
-    // A property that is broken once is broken; its first contradiction says most.
+    // Show only the first violation of each property, which is the most informative.
     let mut others: Vec<&Violation> = Vec::new();
     for violation in &props.view.violations {
         let listed = others.iter().any(|other| other.property == violation.property);

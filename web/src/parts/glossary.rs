@@ -9,7 +9,7 @@ use yew::prelude::*;
 
 use crate::js::{self, Touch};
 
-/// So long a pointer rests before something opens or closes, in milliseconds.
+/// How long a pointer must rest before a tip opens or closes, in milliseconds.
 const REST_MS: i32 = 350;
 
 /// A part of a text: plain, or a term with its index in the glossary.
@@ -46,7 +46,7 @@ fn is_of_word(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '-'
 }
 
-/// The longest form that a text begins with, its length, and whose it is.
+/// The length and the glossary index of the longest term at the start of a text.
 fn word_at(text: &str) -> Option<(usize, usize)> {
     let begins = |form: &str| {
         let same = text.get(..form.len()).is_some_and(|start| start.eq_ignore_ascii_case(form));
@@ -62,7 +62,7 @@ pub fn explained(text: &str) -> Html {
     marked(text, true)
 }
 
-/// The same within a button, which has the focus to itself: by pointer alone.
+/// Like `explained`, inside a button. The button takes the focus, so only a pointer opens these tips.
 pub fn hinted(text: &str) -> Html {
     marked(text, false)
 }
@@ -95,15 +95,15 @@ pub fn number() -> (String, String) {
 #[derive(Default)]
 pub struct Glossary {
     open: Option<Touch>,
-    /// What the pointer rests on.
+    /// The target under the resting pointer.
     next: Option<Touch>,
-    /// Counts what happened, so that a rest that was disturbed is none.
+    /// Counts the interactions, so that a later one cancels a pending rest.
     turn: u32,
 }
 
-/// What happens to the tip.
+/// The messages of the tip.
 pub enum Message {
-    /// A person did something.
+    /// A user interaction.
     Touch(Option<Touch>),
     /// The pointer may have rested.
     Rested(u32),
@@ -124,7 +124,7 @@ impl Component for Glossary {
             Message::Rested(_) => None,
             Message::Touch(touch) => {
                 self.turn = self.turn.wrapping_add(1);
-                // What has the focus, or was tapped, does not go because a pointer moves elsewhere.
+                // A tip opened by focus or tap stays open when the pointer moves elsewhere.
                 let stays =
                     |touch: &Touch, open: Touch| !open.rests && (touch.word.is_none() || touch.word == open.word);
                 let held = |touch: &Touch| touch.rests && self.open.is_some_and(|open| stays(touch, open));

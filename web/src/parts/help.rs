@@ -1,4 +1,4 @@
-//! Which keys are there, and what do the signs mean?
+//! The help sheet: the keys and the meaning of the signs.
 
 use quorumscope_lab::trace::face::MessageKind;
 use yew::prelude::*;

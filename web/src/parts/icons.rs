@@ -25,9 +25,9 @@ pub enum Icon {
     Link,
     /// A die.
     Dice,
-    /// Take back.
+    /// Undo.
     Undo,
-    /// Do again.
+    /// Redo.
     Redo,
     /// Close.
     Close,
@@ -39,7 +39,7 @@ pub enum Icon {
     Book,
     /// The inspector: lines of facts.
     Facts,
-    /// Looking for something.
+    /// Search.
     Lens,
     /// Two sides without a link.
     Split,

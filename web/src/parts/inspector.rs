@@ -1,8 +1,7 @@
-//! What is known of the selection, and why?
+//! The inspector, which describes and explains the selection.
 //!
-//! The panel at the right: what is selected with its values and what can be
-//! done to it, the answers to "why?", what just happened, the clients'
-//! operations, and the checks. All of it at the cursor.
+//! This is the right panel. It shows the selection with its values and actions, the answers to "why?", the recent
+//! events, the clients' operations and the checks, all at the cursor.
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
@@ -29,28 +28,28 @@ use crate::shared::Shared;
 use crate::source::Offers;
 use crate::words::{self, insight as texts, inspect};
 
-/// What the panel needs.
+/// The props of the inspector.
 #[derive(PartialEq)]
 pub struct Props {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
-    /// What is said about the selection.
+    /// The explanations of the selection.
     pub insight: Shared<Insight>,
-    /// What just happened.
+    /// The recent events.
     pub lines: Shared<Vec<Line>>,
-    /// What is selected.
+    /// The selection.
     pub selection: Option<Selection>,
-    /// What the source can do.
+    /// The source's capabilities.
     pub offers: Offers,
     /// The machine that the log drives.
     pub machine: MachineKind,
-    /// The names of all that edges of this run were asked to hold.
+    /// The names that edges subscribe to in this run.
     pub subscribed: Shared<Vec<String>>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
-/// The selection, the answers, and what just happened.
+/// Draws the selection, the answers and the recent events.
 pub fn inspector(props: &Props) -> Html {
     let about = match props.selection {
         Some(Selection::Node(node)) => of_node(node, props),
@@ -89,7 +88,7 @@ pub fn inspector(props: &Props) -> Html {
     }
 }
 
-/// The answers to "why?": above data and buttons, as they are what is asked most.
+/// The answers to "why?". They are above the data and the buttons, because users want them most.
 fn why(props: &Props) -> Html {
     let answer = |why: &Why| {
         html! {
@@ -189,7 +188,7 @@ fn lying(lies: &Lies, props: &Props) -> Html {
     }
 }
 
-/// Whether edges can be had: a simulation feeds them, and of the cluster's own state there are no parts.
+/// Whether edges are available. They need a simulation, and a state machine with parts to subscribe to.
 fn subscribing(props: &Props) -> bool {
     props.offers.past && props.machine != MachineKind::Cluster && props.view.runs().supports(Feature::Edges)
 }
@@ -201,14 +200,14 @@ fn holds(edge: &Edge, subscribed: &[String]) -> String {
     words::inspector::holds(&names, edge.ranges.len().saturating_sub(names.len()))
 }
 
-/// Of which commands in its log an edge has no body.
+/// Says how many commands in an edge's log have no body.
 fn left_out(node: &NodeView) -> String {
     let of = |kind| node.log.iter().filter(|entry| entry.kind == kind).count();
     let left_out = of(EntryKind::Elided);
     words::inspector::left_out(left_out, left_out + of(EntryKind::Command))
 }
 
-/// What a leader knows of its followers, and how it feeds each.
+/// A leader's view of its followers' progress, and how it feeds each.
 fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let heard = |known: &Progress| {
@@ -234,7 +233,7 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     }
 }
 
-/// What a node's state machine holds.
+/// The contents of a node's state machine.
 fn state(through: LogIndex, rows: &[(String, String)]) -> Html {
     html! {
         <details data-testid="state"><summary>{ words::inspector::state(through) }</summary>

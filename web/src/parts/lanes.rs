@@ -1,4 +1,4 @@
-//! How is a space-time diagram drawn?
+//! Draws the space-time diagram.
 //!
 //! Each client and node has a lane, each message a line, and each loss a cross. The protocol's steps are above the
 //! lanes. The drawing stays fixed until the time window moves. The cursor passes over it, and everything after the
@@ -29,24 +29,24 @@ use crate::scene::ruler::label;
 use crate::shared::Shared;
 use crate::words::{lanes as words, regions};
 
-/// What the diagram needs.
+/// The props of the diagram.
 #[derive(PartialEq)]
 pub struct Props {
-    /// What is seen at the cursor.
+    /// The view at the cursor.
     pub view: Shared<View>,
-    /// What happened in the window.
+    /// The events in the time window.
     pub lanes: Shared<Lanes>,
     /// The window of time.
     pub window: (Micros, Micros),
     /// The cursor.
     pub time: Micros,
-    /// The stage.
+    /// The size of the stage.
     pub size: Size,
     /// Whether something was lost a moment ago.
     pub losing: bool,
-    /// What is selected.
+    /// The selection.
     pub selection: Option<Selection>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -121,7 +121,7 @@ struct StillProps {
     on: Callback<Action>,
 }
 
-/// What does not move with the cursor.
+/// The layer that does not move with the cursor.
 fn still(props: &StillProps) -> Html {
     let StillProps { lanes, frame, on, .. } = props;
     let chosen = chosen(props.chosen);
@@ -131,7 +131,7 @@ fn still(props: &StillProps) -> Html {
     let none = emits(on, Action::Select(None));
     let width = frame.size.width - frame.gutter;
     let subjects = Subjects::of(lanes.flights.iter().map(|flight| &flight.face));
-    // The chosen one lies over the others.
+    // The selected message is drawn over the others.
     let (above, below): (Vec<&Flight>, Vec<&Flight>) =
         lanes.flights.iter().partition(|flight| Some(flight.key) == chosen);
     html! {
@@ -188,7 +188,7 @@ fn steps(row: usize, round: &Round, frame: &Frame) -> Html {
     html! { <g>{ for round.phases.iter().enumerate().map(step) }</g> }
 }
 
-/// What a node did for a while.
+/// A stretch of a node's lane in one state.
 fn stretch(stretch: &Stretch, frame: &Frame) -> Option<Html> {
     let y = frame.y(Endpoint::Node(stretch.node))?;
     let (begun, over) = (stretch.from.0 as f64, stretch.to.map_or(frame.window().1, |to| to.0 as f64));
@@ -251,7 +251,7 @@ struct NamesProps {
     on: Callback<Action>,
 }
 
-/// The names at the left: whose lane it is, and what that node does at the cursor.
+/// The labels at the left: each lane's owner, and its role at the cursor.
 fn names(props: &NamesProps) -> Html {
     let NamesProps { view, frame, selected, on } = props;
     let name = |lane: &Endpoint| -> Option<Html> {

@@ -1,4 +1,4 @@
-//! What is this run about, and what is worth trying?
+//! The lesson panel, which describes the run and suggests what to try.
 
 use yew::prelude::*;
 
@@ -14,26 +14,26 @@ use crate::parts::emits;
 use crate::scenarios::{self, LESSONS};
 use crate::words::{self as all_words, bar, lesson as words};
 
-/// What the panel needs.
+/// The props of the panel.
 #[derive(PartialEq)]
 pub struct Props {
     /// The name of the run.
     pub name: String,
     /// Whether the cluster is live.
     pub live: bool,
-    /// Where the learner is, where the run belongs to a lesson.
+    /// The learner's place, if the run belongs to a lesson.
     pub lesson: Option<Lesson>,
-    /// The file that the run comes from, if it does.
+    /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
-    /// Where files go that are handed over.
+    /// Receives the files that the user supplies.
     pub files: Callback<web_sys::File>,
-    /// The run that is not seen yet.
+    /// The run that is being computed.
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
     pub scenario: Document,
     /// Runs the scenario with another seed, or with the next one.
     pub reseed: Callback<Option<u64>>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -77,7 +77,7 @@ fn recorded(file: &str, props: &Props) -> Html {
     }
 }
 
-/// What the run that is seen says about itself.
+/// The description of the shown run.
 fn about(props: &Props) -> Html {
     let off = props.scenario.rules_off();
     let off = html! { if !off.is_empty() { <p class="note">{ bar::RULE_OFF }<b>{ off }</b></p> } };
@@ -98,7 +98,7 @@ fn about(props: &Props) -> Html {
         Some(built) => html! {
             <>
                 <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>{ seed }
-                // A link from before the scenario spoke for itself says nothing.
+                // A scenario from an older link has no description, so use the built-in one.
                 <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
                 { off }
                 { tries(built.tries, &props.on) }{ steps(&props.scenario, &props.on) }
@@ -116,7 +116,7 @@ fn about(props: &Props) -> Html {
     }
 }
 
-/// The open page of a lesson: what it says, what it asks, and what the run said to the prediction.
+/// The open page of a lesson: its text, its question, and the run's answer to the prediction.
 fn page(lesson: Lesson, on: &Callback<Action>) -> Html {
     let Lesson { of, page, chosen, outcome, .. } = lesson;
     let shown = lesson.shown();

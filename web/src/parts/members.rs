@@ -1,8 +1,7 @@
-//! How are members changed?
+//! Controls for membership changes.
 //!
-//! One at a time from a node's own menu, or several in one step by a form. In
-//! Raft the leader is asked, where nodes may lie the operator signs a request,
-//! which an honest node passes on; what comes of it, and why not, the run tells.
+//! A node's menu makes one change, and a form makes several in one step. In Raft the request goes to the leader. In a
+//! Byzantine protocol the operator signs it, and an honest node forwards it. The run shows the outcome and its reason.
 
 use litemap::LiteMap;
 use quorumscope_core::few;
@@ -21,7 +20,7 @@ use crate::parts::emits;
 use crate::shared::Shared;
 use crate::words::act;
 
-/// What may be asked for a node.
+/// A change to one node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Edit {
     Add,
@@ -70,7 +69,7 @@ impl Edit {
     }
 }
 
-/// The change that all of this comes to.
+/// Combines these edits into one change.
 fn change(wanted: &LiteMap<NodeId, Edit>) -> MembershipChange {
     let whom = |edit| wanted.iter().filter(|(_, wanted)| **wanted == edit).map(|(node, _)| *node).collect();
     MembershipChange {
@@ -96,8 +95,8 @@ fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
     !wanted.is_empty() && !view.nodes.keys().any(votes)
 }
 
-/// What can be done to a node as a member, and at the leader the form for several. `subscribing` says whether there are
-/// parts of the state that it could subscribe to.
+/// The membership actions for a node, and at the leader the form for several. `subscribing` says whether the state has
+/// parts that the node could subscribe to.
 pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on: &Callback<Action>) -> Html {
     let changing = view.changing();
     let Some(leader) = asked(view) else {
@@ -121,7 +120,8 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
     }
 }
 
-/// Who is asked: the leader; where nodes may lie an honest one, or the first honest voter that runs.
+/// The node that receives a change: the leader. In a Byzantine protocol, the leader if it is honest, or else the first
+/// honest voter that is up.
 fn asked(view: &View) -> Option<NodeId> {
     let honest = |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.lies && node.liveness == Liveness::Up);
     match view.changing() {
@@ -130,13 +130,13 @@ fn asked(view: &View) -> Option<NodeId> {
     }
 }
 
-/// The names of what is to be held, each once: keys with the same text before the first `/` are one range.
+/// The distinct range names in a list of keys. Keys with the same text before the first `/` are one range.
 fn ranges(text: &str) -> Vec<String> {
     let names = text.split([' ', ',']).filter_map(|key| key.split('/').next()).filter(|name| !name.is_empty());
     few::distinct(names.map(str::to_owned))
 }
 
-/// Joins as an edge: which keys it is to hold is written.
+/// The form that adds a node as an edge, with the keys that it should hold.
 fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
     let on = on.clone();
     let submit = Callback::from(move |event: SubmitEvent| {
@@ -156,7 +156,7 @@ fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
     }
 }
 
-/// Several changes in one step: with votes that come and go it is a joint one.
+/// The form for several changes in one step. Adding and removing votes together is a joint change.
 fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
     let (members, changing) = (view.members(), view.changing());
     let (title, ask, hint) = match changing {
@@ -185,7 +185,7 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
             let edit = |name: String| Edit::ALL.into_iter().find(|edit| edit.name() == name);
             let wanted = few::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node, None))?))));
             if leaves_no_voter(&view, &wanted) {
-                // What was chosen stays, to be mended.
+                // Keep the choices, so that the user can correct them.
                 on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
                 return;
             }

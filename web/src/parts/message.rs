@@ -1,7 +1,6 @@
-//! How is a message drawn?
+//! Draws a message.
 //!
-//! By the shape, the letter and the sign that its face names; its hue is that
-//! of its term. The legend uses the same drawing.
+//! The message's face gives its shape, letter and sign, and its term gives the hue. The legend uses the same drawing.
 
 use quorumscope_lab::trace::face::{MessageFace, MessageKind, Shape, Subjects};
 use yew::prelude::*;
@@ -26,7 +25,7 @@ pub fn message(face: &MessageFace, at: Point) -> Html {
     }
 }
 
-/// What a vote is for, beside its letter.
+/// The subject of a vote, beside its letter.
 pub fn tag(subjects: &Subjects, face: &MessageFace, at: Point) -> Html {
     let Some(tag) = subjects.tag(face) else { return Html::default() };
     html! { <text class="tag" x={px(at.x + 13.0)} y={px(at.y + 12.0)}>{ tag }</text> }

@@ -1,9 +1,8 @@
-//! What is drawn?
+//! The page's components.
 //!
-//! Components that are pure functions of their props; every change goes through
-//! an action to the reducer. `stage` has the ring, `table` the logs,
-//! `inspector` what is known and why, `timeline` the cursor, `bar`, `picker`
-//! and `lesson` what is run, `help` the keys.
+//! They are pure functions of their props, and every change goes to the reducer as an action. `stage` has the ring,
+//! `table` the logs, `inspector` the facts and explanations, `timeline` the cursor, `bar`, `picker` and `lesson` the
+//! scenario, and `help` the keys.
 
 pub mod bar;
 pub mod board;

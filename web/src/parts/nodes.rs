@@ -1,7 +1,7 @@
-//! How are nodes, clients, lanes and hulls drawn?
+//! Draws nodes, clients, lanes and hulls.
 //!
-//! A role is a stroke and a shape, a term a number and a hue; what is down is
-//! grey and crossed. Each can be reached and chosen by keyboard.
+//! A stroke and a shape show a role; a number and a hue show a term. A node that is down is grey and crossed. The
+//! keyboard can reach and select each node and client.
 
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::trace::face::{self, Ring};
@@ -25,7 +25,7 @@ pub struct Emphasis {
     pub chosen: bool,
 }
 
-/// A node with its label. Its body is the button, and the name of that says all that is written around it.
+/// A node with its label. Its body is the button, whose accessible name includes all text around the node.
 pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Callback<NodeId>) -> Html {
     let look = shape.look;
     let (label, anchor) = layout.label(shape.place);
@@ -90,7 +90,7 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
     }
 }
 
-/// A line below a node's name, where there is room for it.
+/// A line below a node's name, if there is room for it.
 fn line(place: Point, layout: &Layout, number: usize, class: &'static str, text: &str, test: Option<String>) -> Html {
     let Some((at, anchor)) = layout.words(place, text.chars().count()) else { return Html::default() };
     let y = at.y + number as f64 * (at.y - layout.label(place).0.y);
@@ -110,7 +110,7 @@ fn part_name(part: Part) -> &'static str {
     }
 }
 
-/// An eye for who only looks, a badge for who comes or goes.
+/// An eye for an observer, and a badge for an edge or a node that joins or leaves.
 fn part_mark(shape: &NodeShape, radius: f64) -> Html {
     let Point { x, y } = shape.place;
     let badge = |sign: &'static str| {
@@ -144,12 +144,12 @@ fn mask(shape: &NodeShape, radius: f64) -> Html {
     }
 }
 
-/// A seal with the sign of a section of the law, for whom the cluster has convicted: that one may lie or not any more.
+/// A seal with a section sign, for a node that the cluster has convicted, whether or not it still lies.
 pub(super) fn seal() -> Html {
     html! { <g class="seal"><rect x="-11" y="-11" width="22" height="22" rx="4" /><text y="5.500">{ "§" }</text></g> }
 }
 
-/// As assistive technology and tests read it.
+/// The liveness as a name, for assistive technology and tests.
 pub(super) fn status_name(liveness: Liveness) -> &'static str {
     match liveness {
         Liveness::Up => "up",
@@ -196,7 +196,7 @@ fn disk(shape: &NodeShape, radius: f64) -> Html {
     }
 }
 
-/// Bars that rise: so many of them are full as steps lead to the level.
+/// Rising bars that show a threat level. `step` of them are filled.
 pub(super) fn meter(at: Point, step: u8) -> Html {
     let bar = |place: u8| {
         let (x, height) = (at.x + f64::from(place) * 5.0, 4.0 + 3.0 * f64::from(place));

@@ -1,4 +1,4 @@
-//! What can be done to what is selected?
+//! The buttons that act on the selection.
 
 use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, Span};
@@ -29,7 +29,7 @@ fn button(
     }
 }
 
-/// Crash, restart, pause, resume, time out; who votes can lead.
+/// Crash, restart, pause, resume and time out. A voter can also take over the leadership.
 pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers, on: &Callback<Action>) -> Html {
     let (crashing, pausing) = (offers.crash, offers.pause);
     let buttons = match node.liveness {
@@ -72,7 +72,7 @@ pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
     }
 }
 
-/// The ways in which a node can be made to lie; nothing where nodes believe each other.
+/// The tricks that a node can be given. Empty if the protocol is not Byzantine.
 pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callback<Action>) -> Html {
     let tricks = face::tricks(view);
     if tricks.is_empty() {
@@ -99,7 +99,7 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
         let told = format!("trick-{name}");
         let victims = face::victims(view, name, &[id]);
         html! {
-            // Who was ticked for one liar is not meant by another.
+            // The key includes the node, so that victims ticked for one liar do not carry over to another.
             <li key={format!("{id}-{name}")}><button onclick={lie(vec![id], name)} data-testid={format!("lie-{name}")} aria-pressed={active.to_string()} aria-describedby={told.clone()}>{ name }</button><span><span id={told.clone()}>{ words }</span>
                 if !others.is_empty() { <button class="together" onclick={lie(together, name)} data-testid={format!("together-{name}")} aria-label={act::together_in(name, &others)} aria-describedby={told}>{ act::together(&others) }</button> }
                 if !victims.is_empty() { <span class="victims" role="group" aria-label={act::against(name)} data-victims={name}>{ act::AGAINST }{ for victims.iter().map(victim) }</span> }
@@ -116,7 +116,7 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
     }
 }
 
-/// A box to tick for whom a trick is meant.
+/// A checkbox for one victim of a trick.
 fn victim(victim: &Endpoint) -> Html {
     let name = victim.to_string();
     html! { <label key={name.clone()}><input type="checkbox" data-keys="" value={name.clone()} />{ name }</label> }

@@ -1,4 +1,4 @@
-//! How does a run of one's own begin?
+//! The form for a custom run.
 //!
 //! The user chooses protocol, state machine, voters, spare nodes and profile. Other settings need a scenario file.
 
@@ -11,7 +11,7 @@ use crate::js;
 use crate::model::Action;
 use crate::words::own as words;
 
-/// What a run starts from.
+/// The settings of a new run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Choice {
     protocol: ProtocolName,
@@ -42,7 +42,7 @@ fn usual(protocol: ProtocolName) -> (u32, u32) {
 }
 
 impl Choice {
-    /// As a scenario. Far links belong to the profile for them, and a client that waits long enough.
+    /// The scenario. The WAN profile also gets slow links, and a client with a longer timeout.
     fn toml(self) -> String {
         let Self { protocol, machine, profile, voters, spare } = self;
         let rest = match profile {
@@ -63,10 +63,10 @@ impl Choice {
     }
 }
 
-/// What the form needs.
+/// The props of the form.
 #[derive(Properties, PartialEq)]
 pub struct Props {
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -76,7 +76,7 @@ pub fn OwnRun(props: &Props) -> Html {
     let protocol = use_state(|| ProtocolName::Raft);
     let named = |name: &str| ProtocolName::named(name).unwrap_or(ProtocolName::Raft);
     let list = |label: &'static str, name: &'static str, options: Vec<String>, first: String| {
-        // Another protocol has other lists: they begin anew with it.
+        // Each protocol has its own lists, so the key resets them when it changes.
         html! {
             <label key={format!("{name}-{}", protocol.name())}><span>{ label }</span><select data-testid={name}>
                 { for options.into_iter().map(|text| html! { <option value={text.clone()} selected={text == first}>{ text }</option> }) }

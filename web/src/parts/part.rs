@@ -1,16 +1,15 @@
-//! How is a part drawn anew only when it must be?
+//! Redraws a part only when its props change.
 //!
-//! One component for all parts that are functions of their props: it keeps what
-//! was drawn while the props are equal. A component of its own for each would
-//! bring its own copy of the life of a component, several kilobytes a piece.
-//! What keeps a state of its own (a form, a drag) is a component still.
+//! One component serves all parts that are functions of their props, and keeps the output while the props are equal. A
+//! separate component for each would duplicate the lifecycle code, several kilobytes each. A part with its own state (a
+//! form, a drag) is still a component.
 
 use core::any::Any;
 use std::rc::Rc;
 
 use yew::prelude::*;
 
-/// Draws `props` by `draw`, anew only when they differ from the last ones at this place.
+/// Draws `props` with `draw`. Redraws only if they differ from the last props at this place.
 pub fn part<P: PartialEq + 'static>(props: P, draw: fn(&P) -> Html) -> Html {
     html! { <Part part={Drawn(Rc::new((props, draw)))} /> }
 }

@@ -1,8 +1,7 @@
-//! Which scenario is run, and how is another one found?
+//! The scenario picker.
 //!
-//! A combobox with a list box after the ARIA pattern: the focus stays in the
-//! field, arrow keys mark an option, Enter opens it, Escape closes the list. What
-//! is typed may be any name that people have for a scenario.
+//! It is a combobox with a list box, after the ARIA pattern: the focus stays in the field, arrow keys mark an option,
+//! Enter opens it, and Escape closes the list. The filter also matches a scenario's other common names.
 
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
@@ -13,25 +12,25 @@ use crate::model::{Action, lesson};
 use crate::scenarios::{self, Built};
 use crate::words::bar as texts;
 
-/// What the list needs.
+/// The props of the picker.
 #[derive(PartialEq)]
 pub struct Props {
     /// The name of the run.
     pub name: String,
-    /// What is typed, and which of those that fit is marked; `None` while the list is closed.
+    /// The filter text, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
     /// How far the learner is in each lesson.
     pub progress: String,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
-/// What the group of a scenario is called.
+/// The name of a scenario's group.
 fn group(built: &Built) -> &'static str {
     if built.lesson.is_empty() { built.protocol().presentation().title } else { texts::LESSONS }
 }
 
-/// Those that fit, in the order of their groups.
+/// The matching scenarios, in the order of their groups.
 fn fitting(typed: &str) -> Vec<&'static Built> {
     let of = |protocol| scenarios::OTHERS.iter().filter(move |built| built.protocol() == protocol);
     let all = scenarios::LESSONS.iter().chain(ProtocolName::ALL.into_iter().flat_map(of));

@@ -1,7 +1,6 @@
-//! Where does a person say what to look for?
+//! The search field.
 //!
-//! A field below the picture, in the place of the line that says what to try. It
-//! takes the focus when it opens.
+//! It replaces the hint below the picture, and takes the focus when it opens.
 
 use yew::prelude::*;
 
@@ -11,21 +10,21 @@ use crate::model::Action;
 use crate::parts::emits;
 use crate::words::{inspect, search as words};
 
-/// What the field needs.
+/// The props of the field.
 #[derive(Properties, PartialEq)]
 pub struct Props {
-    /// What is looked for.
+    /// The query.
     pub text: String,
-    /// Which of the places is seen, and how many there are.
+    /// The number of the selected hit, and the number of hits.
     pub found: (Option<usize>, usize),
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
-/// The field that keys lead to.
+/// The field's selector, for the keyboard shortcut.
 pub const FIELD: &str = "#search";
 
-/// The field with what it has found.
+/// The field with its number of hits.
 #[component]
 pub fn SearchField(props: &Props) -> Html {
     use_effect_with((), |()| js::focus(FIELD));

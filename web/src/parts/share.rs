@@ -1,7 +1,7 @@
-//! How is a run given to others?
+//! The share dialog.
 //!
-//! A link that opens this very moment, perhaps with a note and in lecture mode,
-//! or a file of what was recorded. The note is plain text wherever it is shown.
+//! It offers a link to the current moment, optionally with a note and in lecture mode, or a file of the records. The
+//! note is always shown as plain text.
 
 use quorumscope_lab::scenario::share::MAX_NOTE;
 use yew::prelude::*;

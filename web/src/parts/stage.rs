@@ -31,32 +31,32 @@ use crate::shared::Shared;
 use crate::source::Offers;
 use crate::words::{act, hints, regions, search as texts, stage as words};
 
-/// What the stage needs.
+/// The props of the stage.
 #[derive(Properties, PartialEq)]
 pub struct Props {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
-    /// What still shows.
+    /// Recent events that are still drawn.
     pub recent: Shared<Recent>,
-    /// What is said about the selection: of an entry, who holds it.
+    /// The explanations of the selection. For an entry, they name the nodes that hold it.
     pub insight: Shared<Insight>,
     /// The positions of all elements.
     pub layout: Shared<Layout>,
-    /// When.
+    /// The cursor's time.
     pub time: Micros,
     /// How long a mark lingers.
     pub linger: Micros,
-    /// Whether things travel.
+    /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// What is selected.
+    /// The selection.
     pub selection: Option<Selection>,
-    /// What a click means.
+    /// The tool for clicks.
     pub tool: Tool,
-    /// What the source can do.
+    /// The source's capabilities.
     pub offers: Offers,
-    /// Whether something can be taken back, and done again.
+    /// Whether undo and redo are possible.
     pub history: (bool, bool),
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -95,10 +95,10 @@ pub fn Stage(props: &Props) -> Html {
 
 type Pointer = Callback<PointerEvent>;
 
-/// The drawing, whose upper left corner its places are counted from.
+/// The selector of the drawing. Positions count from its upper left corner.
 const DRAWING: &str = ".ring > svg";
 
-/// Drawing round nodes chooses them.
+/// The handlers of the lasso, which chooses the nodes that it encloses.
 fn lasso_handlers(
     lasso: &UseStateHandle<Vec<Point>>,
     choosing: bool,
@@ -147,7 +147,7 @@ struct RestProps {
     on: Callback<Action>,
 }
 
-/// What does not move between two events.
+/// The layer that does not change between two events.
 fn rest(props: &RestProps) -> Html {
     let RestProps { view, layout, selection, tool, on } = props;
     let on_node = {
@@ -187,7 +187,7 @@ fn rest(props: &RestProps) -> Html {
     }
 }
 
-/// The hull round one side of a partition. Sides differ by tint, by line and by what fills them: dots, stripes, nothing.
+/// The hull around one side of a partition. Sides differ in tint, line and fill: dots, stripes or none.
 fn hull((side, path): (usize, String)) -> Html {
     let (class, fill) = match side % 3 {
         0 => ("hull", "dots"),
@@ -208,7 +208,7 @@ fn hull((side, path): (usize, String)) -> Html {
     }
 }
 
-/// What moves with every frame.
+/// The layer that changes with every frame.
 fn moving(props: &Props) -> Html {
     let Props { view, recent, layout, time, linger, pace, selection, on, .. } = props;
     let timers = motion::timers(view, layout, *time);
@@ -221,7 +221,7 @@ fn moving(props: &Props) -> Html {
         .rev()
         .map(|(index, _, at)| (index, fade(*at, *time, *linger)))
         .find(|(_, strength)| *strength > 0.0);
-    // The copies of a selected entry stay lit; else those of what is committed now light up.
+    // Highlight the copies of the selected entry, or else those of the entry that has just been committed.
     let lit = props.insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
     let lit = lit.or_else(|| decided.map(|(index, strength)| (*index, &recent.support, strength)));
     html! {
@@ -291,13 +291,13 @@ fn lost(reason: DropReason) -> &'static str {
 pub(super) struct LegendProps {
     pub(super) view: Shared<View>,
     pub(super) losing: bool,
-    /// Whether nodes are drawn with what belongs to them.
+    /// Whether the legend is for the ring, whose nodes also show timers and threat levels.
     pub(super) ring: bool,
 }
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
-    /// More terms than these are told by their numbers alone.
+    /// The most terms in the legend. Further terms are identified by their numbers alone.
     const TERMS: usize = 4;
     let terms = table::legend_terms(&props.view, TERMS);
     let timers = props.ring && props.view.nodes.values().any(|node| node.status.timer.is_some());
@@ -321,7 +321,7 @@ pub(super) fn legend(props: &LegendProps) -> Html {
     }
 }
 
-/// What is done to the whole stage.
+/// The tools that act on the whole stage.
 fn tools(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     if let Tool::Partition(chosen) = &props.tool {
@@ -357,22 +357,22 @@ pub(super) fn search(on: &Callback<Action>) -> Html {
     html! { <button class="square" title={texts::OPEN} aria-label={texts::OPEN} data-testid="search" onclick={click}>{ glyph(Icon::Lens) }</button> }
 }
 
-/// What the line below the picture needs.
+/// The props of the hint line.
 #[derive(PartialEq)]
 pub struct HintProps {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
-    /// Whether time passes.
+    /// Whether playback is running.
     pub playing: bool,
     /// Whether nodes are chosen for one side of a partition.
     pub choosing: bool,
-    /// What the source can do.
+    /// The source's capabilities.
     pub offers: Offers,
-    /// Whether the live cluster is gone, and if so whether it never let the page in.
+    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
     pub gone: Option<bool>,
-    /// What has to be said instead.
+    /// A text that replaces the hint.
     pub instead: Option<String>,
-    /// Where that is the question of a lesson whose panel is closed: who presses it is taken there.
+    /// Set if that text is the question of a lesson whose panel is closed. A click then opens the panel.
     pub asks: Option<Callback<Action>>,
 }
 

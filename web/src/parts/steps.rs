@@ -13,7 +13,7 @@ use crate::parts::glossary::explained;
 use crate::scene::motion::Micros;
 use crate::words::lesson as words;
 
-/// The steps of a scenario; nothing where it has none.
+/// The steps of a scenario, if it has any.
 pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
     let steps = scenario.steps();
     if steps.is_empty() {

@@ -1,8 +1,7 @@
-//! How are the logs drawn?
+//! Draws the logs.
 //!
-//! A row a node, a column an index; committed is solid with a check, the rest
-//! dashed; what is not on disk yet is faint, what an edge has no body of is
-//! striped. A cell can be chosen.
+//! Each node has a row and each index a column. A committed entry is solid with a check mark, and others are dashed. An
+//! entry is faint until it is durable, and striped if an edge lacks its body. Cells are selectable.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::types::LogIndex;
@@ -20,16 +19,16 @@ use crate::scene::table::{Arriving, Cell, Row, Table, table};
 use crate::shared::Shared;
 use crate::words::{log as words, regions};
 
-/// What the table needs.
+/// The props of the table.
 #[derive(PartialEq)]
 pub struct Props {
-    /// What is seen.
+    /// The view at the cursor.
     pub view: Shared<View>,
     /// Its width in pixels: as many columns as fit.
     pub width: f64,
-    /// What is selected.
+    /// The selection.
     pub selection: Option<Selection>,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
@@ -84,7 +83,7 @@ fn row_of(row: &Row, Table { columns, differs, .. }: &Table, props: &Props) -> H
     }
 }
 
-/// A snapshot on its way, filled as far as it has come.
+/// An incoming snapshot, filled according to its progress.
 fn arriving_cells(arriving: Arriving) -> Html {
     let Arriving { cells, transfer, .. } = arriving;
     let come = transfer.offset * 100 / transfer.total.max(1);

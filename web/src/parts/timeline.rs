@@ -1,8 +1,7 @@
-//! Where is the cursor, and what is worth a jump?
+//! The timeline.
 //!
-//! The bar at the bottom: controls, terms as bands, marks, and the cursor. What
-//! comes after the cursor is faint. The strip is a slider for the keyboard and
-//! for readers of the screen, and takes drags of a pointer.
+//! This is the bottom bar: controls, terms as bands, marks and the cursor. Everything after the cursor is faint. The
+//! strip is a slider for keyboards and screen readers, and a pointer can drag it.
 
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand};
@@ -23,12 +22,12 @@ use crate::scene::ruler::{Ruler, label};
 use crate::shared::Shared;
 use crate::words::{marks as texts, time as words};
 
-/// What the bar needs.
+/// The props of the timeline.
 #[derive(Properties, PartialEq)]
 pub struct Props {
     /// The timeline's contents.
     pub marks: Shared<Marks>,
-    /// What a search has found.
+    /// The search hits.
     pub hits: Option<Shared<Vec<Hit>>>,
     /// The protocol, which names the bands.
     pub protocol: ProtocolName,
@@ -36,23 +35,23 @@ pub struct Props {
     pub time: Micros,
     /// How many records lie before it.
     pub position: u64,
-    /// What is shown.
+    /// The visible time window.
     pub shown: (Micros, Micros),
     /// The strip's width in pixels.
     pub width: f64,
-    /// Whether time passes.
+    /// Whether playback is running.
     pub playing: bool,
-    /// Whether the end of a live stream is followed; `None` where there is none.
+    /// Whether the cursor follows the end of a live stream; `None` without one.
     pub following: Option<bool>,
-    /// How fast.
+    /// The playback speed.
     pub speed: Speed,
     /// The strip, to measure it.
     pub strip: NodeRef,
-    /// Where actions go.
+    /// Receives the actions.
     pub on: Callback<Action>,
 }
 
-/// The strip, whose left edge its times are counted from.
+/// The selector of the strip. Positions count from its left edge.
 const STRIP: &str = ".strip";
 /// Height of the strip with bands, marks and labels.
 const HEIGHT: f64 = 78.0;
@@ -90,7 +89,7 @@ pub fn TimelineBar(props: &Props) -> Html {
     };
     let up = Callback::from(move |_: PointerEvent| *dragging.borrow_mut() = false);
     let x = ruler.x(props.time);
-    // What has not been played does not say who will lead.
+    // Bands after the cursor do not reveal their leader.
     let begun = props.marks.terms.partition_point(|band| band.from.0 as f64 <= props.time);
     html! {
         <>
@@ -199,7 +198,7 @@ fn strip(props: &StripProps) -> Html {
     }
 }
 
-/// Where something was found, a stroke for each two pixels at the most.
+/// The pixel positions of the search hits, at most one for every two pixels.
 fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
     let shown = hits.iter().filter(|hit| ruler.shows(hit.at.0 as f64));
     let mut places: Vec<i64> = shown.map(|hit| (ruler.x(hit.at.0 as f64) / 2.0) as i64 * 2).collect();
@@ -225,7 +224,7 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, ruler: &Ruler) 
 /// Of two overlapping marks, keeps the more important. An epoch that begins right after the hybrid switched protocols
 /// appears beside that mark, because neither implies the other.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
-    /// Pixels between two marks at least.
+    /// The least distance between two marks, in pixels.
     const ROOM: f64 = 13.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(mark.at.0 as f64)) {

@@ -11,7 +11,7 @@ pub const COLUMN: f64 = 86.0;
 pub const LANE: f64 = 72.0;
 /// A box's width and height.
 pub const BOX: (f64, f64) = (60.0, 34.0);
-/// How many views a tree shows at the most, however much room there is.
+/// The most views that a tree shows, however wide it is.
 const MOST: usize = 16;
 
 /// A tree with its boxes in their places.
@@ -34,14 +34,14 @@ impl Placed {
     }
 }
 
-/// How many views fit into so many pixels.
+/// How many views fit into this width.
 #[must_use]
 pub fn views_that_fit(width: f64) -> usize {
     ((width / COLUMN).floor().max(2.0) as usize).min(MOST)
 }
 
-/// Grids beside each other, and the groups of three columns in each, in so many pixels with cells of `cell` pixels. There
-/// are as few rows as can be: who has to scroll does not see the whole.
+/// How many grids fit side by side into `width`, and how many groups of three columns fit into each. Uses as few rows
+/// as possible, so that the whole board is visible without scrolling.
 #[must_use]
 pub fn grids_that_fit(width: f64, grids: usize, cell: f64) -> (usize, usize) {
     /// Pixels beside the cells of a grid: names and margins.
@@ -69,7 +69,7 @@ pub fn place(tree: &Tree) -> Placed {
         } else {
             let above = block.parent.and_then(|parent| at.get(parent)).map_or(0, |(_, lane)| *lane);
             let free = |lane: &usize| ends.get(*lane).is_none_or(|end| *end <= column);
-            // A box off the chain goes on in its parent's lane, or takes the next free one.
+            // A box off the main chain continues in its parent's lane, or takes the next free one.
             if above > 0 && free(&above) { above } else { (1..).find(free).unwrap_or(1) }
         };
         if ends.len() <= lane {
@@ -81,7 +81,7 @@ pub fn place(tree: &Tree) -> Placed {
     Placed { columns: at.iter().map(|(column, _)| column + 1).max().unwrap_or(0), lanes: ends.len().max(2), at }
 }
 
-/// The newest certified box and what it follows, and what follows it alone: one box a view.
+/// The main chain: the newest certified box, its ancestors, and one line of its descendants.
 fn main_chain(blocks: &[Block]) -> Vec<usize> {
     let mut chain = Vec::new();
     let mut tip = blocks.iter().rposition(|block| block.certified).or(blocks.len().checked_sub(1));

@@ -1,8 +1,7 @@
-//! How much room does the page have, and what fits into it?
+//! The size classes of the page.
 //!
-//! A phone, a browser's zoom and lecture mode leave little room in the same
-//! way. The style sheet knows the names given here and no widths. Lecture mode
-//! draws the page as a small window has it and enlarges it to fill the real one.
+//! A phone, a browser's zoom and lecture mode all leave little room, and are handled alike. The style sheet uses the
+//! class names from here and no widths. Lecture mode lays out a small window and enlarges it to fill the real one.
 
 use super::layout::Size;
 
@@ -10,9 +9,9 @@ use super::layout::Size;
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
 /// Up to this width the lesson comes as a sheet, over the stage.
 const SNUG: f64 = 1180.0;
-/// Up to this width the inspector does so as well.
+/// Up to this width the inspector is a sheet too.
 const NARROW: f64 = 900.0;
-/// Up to this width the page is a phone's: sheets come from below.
+/// Up to this width the page uses the phone layout: sheets come from below.
 const PHONE: f64 = 560.0;
 /// Up to this height the bars are lower.
 const LOW: f64 = 760.0;
@@ -28,7 +27,7 @@ pub struct Room {
 }
 
 impl Room {
-    /// What a window has room for.
+    /// The room in a window of this size.
     #[must_use]
     pub fn new(window: Size, lecture: bool) -> Self {
         let fills = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
@@ -60,7 +59,7 @@ impl Room {
         self.size.height > SHORT
     }
 
-    /// What the style sheet calls it.
+    /// The class names for the style sheet.
     #[must_use]
     pub fn names(self) -> Vec<&'static str> {
         let names = [

@@ -1,9 +1,8 @@
-//! How does a run leave the page as a file, and come back?
+//! Trace files: saving a run and opening it again.
 //!
-//! As a trace, in the format of `quorumscope run --trace` (`lab::trace::file`).
-//! What a file holds is shown as it was recorded; its scenario, where it names
-//! one, can be run again. The module that reads and writes the format is
-//! fetched by the first file (`src/bin/quorumscope_traces.rs`).
+//! The format is that of `quorumscope run --trace` (`lab::trace::file`). The page shows a file as it was recorded, and
+//! can run its scenario again if it has one. The first use fetches the module that reads and writes the format
+//! (`src/bin/quorumscope_traces.rs`).
 
 use js_sys::Uint8Array;
 use quorumscope_core::record::Record;
@@ -13,10 +12,10 @@ use wasm_bindgen::prelude::*;
 
 use crate::words::notice;
 
-/// The largest file that is opened: the records of some minutes, and what a browser's tab has room for.
+/// The largest file that the page opens: a few minutes of records, which fit into a browser tab.
 pub const MOST_BYTES: f64 = 64e6;
 
-/// So many records make a file that is not larger: each takes some 240 bytes.
+/// The most records in a saved file. At about 240 bytes each, it stays within that size.
 pub const MOST_RECORDS: u64 = 200_000;
 
 #[wasm_bindgen(raw_module = "./traces.js")]
@@ -30,11 +29,11 @@ extern "C" {
 /// A run that was recorded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trace {
-    /// What the file is called.
+    /// The file's name.
     pub file: String,
-    /// The scenario that it came from; empty where it names none.
+    /// The scenario that it came from; empty if the file names none.
     pub scenario: String,
-    /// All that happened, in order.
+    /// The records, in order.
     pub records: Vec<Record>,
 }
 
@@ -42,7 +41,7 @@ impl Trace {
     /// Reads and checks a file.
     ///
     /// # Errors
-    /// The first thing that is wrong, with the file's name and the line, or that the module cannot be fetched.
+    /// The first error in the file, with its name and the line, or a failure to fetch the module.
     pub async fn read(file: String, text: &str) -> Result<Self, String> {
         let bytes = read(text).await.map_err(|error| match error.as_string() {
             Some(problem) => format!("{file}, {problem}."),
@@ -70,7 +69,7 @@ pub async fn text(run: &View, scenario: &str, records: &[Record]) -> Result<Stri
     text.as_string().ok_or_else(|| notice::NO_TRACES.into())
 }
 
-/// What the file of a run is called.
+/// The file name for a run.
 #[must_use]
 pub fn name(run: &View) -> String {
     let letters = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' };

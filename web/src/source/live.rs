@@ -1,9 +1,8 @@
-//! How does a live cluster reach the page?
+//! The source for a live cluster.
 //!
-//! Over a WebSocket to the relay, with the token from the fragment of the
-//! address that `serve` prints (`#live=ROOM&token=…`). Records come in batches;
-//! commands are numbered and answered. What the cluster cannot do is not
-//! offered. The wire format is core's (`wire`).
+//! It connects to the relay over a WebSocket, with the token from the address that `serve` prints
+//! (`#live=ROOM&token=…`). Records arrive in batches; commands are numbered and answered. The page offers only what the
+//! cluster can do. The wire format is core's (`wire`).
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,10 +18,10 @@ use super::{Answer, Offers, Request, Source};
 use crate::js;
 use crate::words::notice;
 
-/// Where the relay listens for pages.
+/// The relay's path for pages.
 const PATH: &str = "/live";
 
-/// Where to attach, and by what right.
+/// The address and the credentials of a live cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attachment {
     /// The relay, as `ws://host/live`.
@@ -34,7 +33,7 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Reads `#live=ROOM&token=TOKEN`; the relay is where the page came from.
+    /// Reads `#live=ROOM&token=TOKEN`. The relay is the page's own host.
     #[must_use]
     pub fn from_fragment(fragment: &str) -> Option<Self> {
         let (room, token) = read(fragment)?;
@@ -68,12 +67,12 @@ pub struct Live {
 struct State {
     number: u64,
     known: Time,
-    /// What the relay said was wrong; where it closes after that, this is why.
+    /// The relay's last error. If the relay then closes the connection, this is the reason.
     problem: Option<String>,
 }
 
 impl Live {
-    /// Connects; what comes of it is answered.
+    /// Connects. The outcome arrives as an answer.
     #[must_use]
     pub fn open(attachment: Attachment, answer: Callback<Answer>) -> Self {
         let state = Rc::new(RefCell::new(State::default()));
@@ -108,7 +107,7 @@ impl Live {
             Closure::<dyn FnMut(JsValue)>::new(move |_| {
                 let mut state = state.borrow_mut();
                 let problem = state.problem.take();
-                // Who was let in has records; what was said after that is not why it ends.
+                // A page that has received records was admitted, so an error after that is no refusal.
                 let refused = problem.is_some() && state.known == Time(0);
                 drop(state);
                 answer
@@ -122,7 +121,7 @@ impl Live {
     }
 }
 
-/// Turns a frame into what the page understands.
+/// Turns a frame into an answer.
 fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
     match frame {
         Frame::Cluster(cluster) => answer.emit(Answer::Attached { offers: offers(&cluster) }),
@@ -141,7 +140,7 @@ fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
             answer.emit(Answer::Acted { at: state.borrow().known, scenario: String::new() });
         }
         Frame::Welcome(_) => {}
-        // Not meant for a controller; a relay that sends one is not ours to correct.
+        // These are not meant for a controller, so ignore them.
         Frame::Hello(_)
         | Frame::Peer(_)
         | Frame::Request(_)
@@ -173,7 +172,7 @@ fn offers(cluster: &Cluster) -> Offers {
 }
 
 fn send(socket: &WebSocket, frame: &Frame) {
-    // A socket that is closing says so by its own event.
+    // A closing socket reports that with its own event.
     let _ = socket.send_with_u8_array(&frame.encode());
 }
 

@@ -1,9 +1,8 @@
-//! Where do the records come from?
+//! The sources of records.
 //!
-//! A source takes requests and answers in batches, later, never at once: a
-//! simulation in a worker (`worker`), the same simulation in this thread where
-//! there are no workers (`simulation`), a live cluster behind the relay
-//! (`live`). The page cannot tell them apart but by what they offer.
+//! A source takes requests and answers asynchronously, in batches. It is a simulation in a worker (`worker`), the same
+//! simulation in this thread if there are no workers (`simulation`), or a live cluster behind the relay (`live`). The
+//! page tells them apart only by their capabilities.
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::Time;
@@ -16,74 +15,74 @@ pub mod live;
 pub mod simulation;
 pub mod worker;
 
-/// What the page asks of a source.
+/// A request from the page to a source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
-    /// Begin anew with this scenario, and go on up to `until`.
+    /// Start this scenario, and run it up to `until`.
     Open {
         /// The scenario as TOML.
         scenario: String,
         /// How far to run at first.
         until: Time,
-        /// Expectations beside those of the scenario, as TOML: what the choices of a question come to in this run. Where
-        /// the run knows no such names, they are left out.
+        /// Additional expectations as TOML: the choices of a lesson's question. They are left out if the scenario does
+        /// not parse with them.
         choices: String,
     },
-    /// Have all records up to this time.
+    /// Produce all records up to this time.
     Until(Time),
-    /// Do something at this time. What had happened after it is replaced.
+    /// Execute a command at this time. This replaces everything after it.
     Act {
-        /// When.
+        /// The time.
         at: Time,
-        /// What.
+        /// The command.
         command: Command,
     },
 }
 
-/// What a source answers.
+/// An answer from a source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Answer {
-    /// The run begins: all that was there before is void.
+    /// A run has started. All earlier records are void.
     Opened {
         /// The scenario in its canonical form.
         scenario: String,
     },
-    /// More of what happened.
+    /// More records.
     Records {
         /// In order.
         records: Vec<Record>,
         /// Every record up to this time is known now.
         known: Time,
     },
-    /// The command was carried out: all that came after `at` is void.
+    /// The command was executed. All records after `at` are void.
     Acted {
-        /// When.
+        /// The command's time.
         at: Time,
         /// The scenario with the command as a step of it.
         scenario: String,
     },
     /// The command was not carried out; nothing changed.
     Refused {
-        /// Why, in one sentence.
+        /// The reason, in one sentence.
         reason: String,
     },
     /// The source cannot go on.
     Failed {
-        /// Why, in one sentence.
+        /// The reason, in one sentence.
         reason: String,
     },
     /// A step of the scenario that could not be carried out was skipped.
     Skipped {
-        /// When.
+        /// The step's time.
         at: Time,
-        /// Why.
+        /// The reason.
         reason: String,
     },
     /// The live cluster is gone.
     Detached {
-        /// Whether it never let the page in.
+        /// Whether it refused the page from the start.
         refused: bool,
-        /// Why, in one sentence.
+        /// The reason, in one sentence.
         reason: String,
     },
     /// The results of the scenario's expectations at the end of the known records.
@@ -92,12 +91,12 @@ pub enum Answer {
     Choices(Vec<Expectation>),
     /// The run is over: there will be no more records.
     Finished {
-        /// Why it ended early, in one sentence, where it did.
+        /// The reason in one sentence, if it ended early.
         problem: Option<String>,
     },
-    /// A live cluster is there.
+    /// The page has attached to a live cluster.
     Attached {
-        /// What it can do.
+        /// Its capabilities.
         offers: Offers,
     },
 }
@@ -105,22 +104,22 @@ pub enum Answer {
 /// The result of one expectation of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
-    /// What was expected, as people read it.
+    /// The expectation as a sentence.
     pub text: String,
     /// Whether it held; `None` while it is not decided.
     pub held: Option<bool>,
-    /// What was found.
+    /// The observed result.
     pub detail: String,
-    /// When that was known.
+    /// The time at which it was decided.
     pub settled: Option<Time>,
 }
 
-/// What a source can do; only that is offered.
+/// The capabilities of a source. The page offers only these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offers {
     /// Its past can be changed: scenarios, undo, links.
     pub past: bool,
-    /// Clients can ask.
+    /// Clients can send requests.
     pub propose: bool,
     /// Nodes can be crashed and restarted.
     pub crash: bool,
@@ -134,14 +133,14 @@ pub struct Offers {
     pub messages: bool,
     /// Leadership can be handed over.
     pub transfer: bool,
-    /// Clients can read beside the log.
+    /// Clients can make reads that bypass the log.
     pub reads: bool,
     /// Members can be changed.
     pub members: bool,
 }
 
 impl Offers {
-    /// What a simulation can do: all.
+    /// A simulation has all capabilities.
     pub const SIMULATION: Self = Self {
         past: true,
         propose: true,
@@ -154,7 +153,7 @@ impl Offers {
         reads: true,
         members: true,
     };
-    /// What of it makes sense for the protocol that runs.
+    /// The capabilities that the running protocol supports.
     #[must_use]
     pub fn within(self, view: &View) -> Self {
         let protocol = view.runs();
@@ -168,10 +167,10 @@ impl Offers {
         }
     }
 
-    /// What can be done to a run from a file: other runs can take its place.
+    /// The capabilities of a run from a file: another run can replace it.
     pub const RECORDED: Self = Self { past: true, ..Self::LIVE };
 
-    /// What a live cluster can do before it has said more: nothing.
+    /// A live cluster has no capabilities until it reports them.
     pub const LIVE: Self = Self {
         past: false,
         propose: false,
@@ -191,6 +190,6 @@ pub trait Source {
     /// Asks; the answers come later.
     fn ask(&mut self, request: Request);
 
-    /// What it can do.
+    /// Its capabilities.
     fn offers(&self) -> Offers;
 }

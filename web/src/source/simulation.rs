@@ -1,8 +1,7 @@
-//! How does a simulation answer the page?
+//! The simulation as a source.
 //!
-//! The engine keeps the run and copies of it at intervals, so that something
-//! can be done in the past without running all of it again. The same engine
-//! works in a worker and, where there are none, in the page's own thread.
+//! The engine keeps the run and periodic copies of it, so that an edit in the past need not rerun everything. The same
+//! engine runs in a worker or, without workers, in the page's own thread.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -15,9 +14,9 @@ use yew::Callback;
 
 use super::{Answer, Expectation, Offers, Request, Source};
 
-/// A copy of the run this often: doing something in the past runs at most this much again.
+/// The interval between copies of the run. An edit in the past reruns at most this much.
 const KEYFRAME: Span = Span::from_millis(250);
-/// At most this many copies are kept, newest first to stay: the oldest moments are run again from the start.
+/// The most copies to keep. The oldest are dropped, and their moments are rerun from the start.
 const KEYFRAMES: usize = 240;
 /// One answer holds the records of at most this much time, so that the page can draw between two.
 const BATCH: Span = Span::from_millis(250);
@@ -28,12 +27,12 @@ pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
     start: Option<Run>,
-    /// How many of the run's expectations are choices of a question: the last ones. They are no part of the scenario.
+    /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
     choices: usize,
 }
 
 impl Engine {
-    /// Does what is asked and hands every answer out.
+    /// Handles a request, and passes each answer to `out`.
     pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Answer)) {
         match request {
             Request::Open { scenario, until, choices } => {
@@ -53,7 +52,7 @@ impl Engine {
     fn open(&mut self, run: Result<Run, ScenarioError>, until: Time, out: &mut dyn FnMut(Answer)) {
         match run {
             Ok(mut run) => {
-                // By hand, or with another seed, a step may mean a leader that is not there: the run goes on without it.
+                // After an edit or with another seed, a step may name a leader that does not exist. The run skips it.
                 run.set_forgiving(true);
                 out(Answer::Opened { scenario: self.text(&run) });
                 self.keyframes.clear();
@@ -97,7 +96,7 @@ impl Engine {
         }
     }
 
-    /// Goes back to `at`, does it there, and goes on from there.
+    /// Rewinds to `at`, executes the command, and continues from there.
     fn act(&mut self, at: Time, command: Command, out: &mut dyn FnMut(Answer)) {
         let Some(mut run) = self.run_at(at) else { return };
         match run.command(command) {

@@ -1,8 +1,7 @@
-//! How does a simulation run beside the page?
+//! Runs the simulation in a worker.
 //!
-//! The worker loads the same wasm module, whose `start` finds that it has no
-//! window and serves an engine. Requests and answers cross as bytes (postcard).
-//! Where no worker can be started the engine runs in the page's thread.
+//! The worker loads the same wasm module, whose `start` finds that it has no window and serves an engine. Requests and
+//! answers cross as bytes (postcard). If no worker can be started, the engine runs in the page's thread.
 
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
@@ -13,7 +12,7 @@ use super::simulation::{Engine, Local};
 use super::{Answer, Offers, Request, Source};
 use crate::words::notice;
 
-/// What the page starts with.
+/// The props of the page.
 #[derive(PartialEq, Properties)]
 pub struct Props {
     /// The worker, which starts while the module downloads. `None` if the browser refuses one.
@@ -29,7 +28,7 @@ pub struct Remote {
     _on_error: Closure<dyn FnMut()>,
 }
 
-/// A simulation in a worker, or in this thread where there are none.
+/// A simulation in a worker, or in this thread if there is no worker.
 #[must_use]
 pub fn open(props: &Props, answer: Callback<Answer>) -> Box<dyn Source> {
     match props.worker.clone() {
@@ -51,7 +50,7 @@ impl Remote {
             Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
                 let data = event.data();
                 if data.is_string() {
-                    // The worker says that it is ready: what has waited goes first.
+                    // The worker is ready, so send the queued requests.
                     for request in waiting.borrow_mut().take().into_iter().flatten() {
                         send(&worker, &request);
                     }
@@ -86,7 +85,7 @@ impl Drop for Remote {
 
 fn send(worker: &Worker, request: &Request) {
     if let Ok(bytes) = postcard::to_allocvec(request) {
-        // Posting bytes fails only where the worker is gone, and then nothing waits for it.
+        // Posting fails only if the worker is gone, and then nothing waits for it.
         let _ = worker.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
     }
 }
@@ -96,7 +95,7 @@ fn decode(data: &JsValue) -> Option<Answer> {
     postcard::from_bytes(&bytes).ok()
 }
 
-/// Serves an engine, if this is a worker; false where it is a page.
+/// Serves an engine if this is a worker. Returns false in a page.
 #[must_use]
 pub fn serve() -> bool {
     let Ok(scope) = js_sys::global().dyn_into::<DedicatedWorkerGlobalScope>() else { return false };
@@ -107,7 +106,7 @@ pub fn serve() -> bool {
         let Ok(request) = postcard::from_bytes::<Request>(&bytes) else { return };
         engine.handle(request, &mut |answer| {
             if let Ok(bytes) = postcard::to_allocvec(&answer) {
-                // The page may be gone; then the worker is as well in a moment.
+                // If the page is gone, the worker will end in a moment too.
                 let _ = page.post_message(&js_sys::Uint8Array::from(bytes.as_slice()));
             }
         });

@@ -1,6 +1,6 @@
-//! What are the things called that a person can do?
+//! The labels of the user's actions.
 
-/// What can be done.
+/// Labels and hints of actions.
 pub mod act {
     /// Crash.
     pub const CRASH: &str = "Crash";
@@ -10,14 +10,14 @@ pub mod act {
     pub const LIE: &str = "Make Byzantine…";
     /// Make a liar lie in another way.
     pub const LIE_OTHERWISE: &str = "Lie in another way…";
-    /// What comes of it.
+    /// The hint below the menu of tricks.
     pub const LIE_HINT: &str = "It lies from now on. It can sign with its own key and those of other liars. If you tick no target, the seed picks. With more liars than the protocol tolerates, agreement may break.";
     /// Replaces the menu for a node without a vote.
     pub const LIE_NO_VOTE: &str = "It has no vote, so its lies would mean nothing: give it one first.";
-    /// Before those whom a lie is meant for.
+    /// Precedes the victims of a trick.
     pub const AGAINST: &str = "against ";
 
-    /// The same, where it is read aloud alone.
+    /// The accessible name of a trick's victims.
     #[must_use]
     pub fn against(trick: &str) -> String {
         format!("{trick}: {AGAINST}")
@@ -25,7 +25,7 @@ pub mod act {
 
     /// Pause a node.
     pub const PAUSE: &str = "Pause";
-    /// Let it go on.
+    /// Resume a node.
     pub const RESUME: &str = "Resume";
     /// Fire its timer.
     pub const TIMEOUT: &str = "Time out now";
@@ -35,7 +35,7 @@ pub mod act {
     pub const DISK_SLOW: &str = "Slow: 100 ms";
     /// No write finishes.
     pub const DISK_HANG: &str = "Hang";
-    /// Neither.
+    /// The disk's usual speed.
     pub const DISK_NORMAL: &str = "Normal";
     /// Let it make a snapshot.
     pub const SNAPSHOT: &str = "Snapshot";
@@ -47,11 +47,11 @@ pub mod act {
     pub const OBSERVE: &str = "Add as observer";
     /// Joins as an edge.
     pub const SUBSCRIBE: &str = "Add as edge";
-    /// What an edge is to hold.
+    /// The field for an edge's keys.
     pub const KEYS: &str = "Keys that it holds";
-    /// An example of that.
+    /// The field's placeholder.
     pub const KEYS_EXAMPLE: &str = "keys, as: x cart";
-    /// How a key names more than itself.
+    /// Explains that a key includes the keys below it.
     pub const KEYS_HINT: &str =
         "An edge receives the committed changes to these keys. “cart” includes “cart/1”, “cart/2” and so on.";
     /// Gets a vote.
@@ -60,21 +60,21 @@ pub mod act {
     pub const DEMOTE: &str = "Make it a learner";
     /// Leaves.
     pub const REMOVE: &str = "Remove";
-    /// Several at once.
+    /// The title of the form for several changes.
     pub const CHANGE_MEMBERS: &str = "Change members in one step";
-    /// What a node should be.
+    /// The option that leaves a node unchanged.
     pub const STAYS: &str = "stays";
-    /// Ask for it.
+    /// Submits the form.
     pub const PROPOSE_CHANGE: &str = "Ask the leader";
-    /// Gets a vote, where voters change by epochs.
+    /// Gets a vote, in a protocol with epochs.
     pub const GIVE_VOTE: &str = "Give it a vote";
-    /// Loses it.
+    /// Loses its vote, in a protocol with epochs.
     pub const TAKE_VOTE: &str = "Take its vote";
-    /// Several at once, there.
+    /// The form's title in a protocol with epochs.
     pub const CHANGE_VOTERS: &str = "Change voters in one step";
-    /// Ask for it, there.
+    /// Submits the form in a protocol with epochs.
     pub const ASK_AS_OPERATOR: &str = "Ask as the operator";
-    /// What comes of it.
+    /// Explains how an epoch ends.
     pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
     /// A change that takes every vote.
     pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
@@ -84,21 +84,21 @@ pub mod act {
     pub const NOBODY_TO_ASK: &str = "No honest voter is running to take the request.";
     /// There is no leader to ask.
     pub const NO_LEADER: &str = "Members can change once there is a leader.";
-    /// Read beside the log.
+    /// The label of reads that bypass the log.
     pub const READS: &str = "Read";
-    /// By a round.
+    /// A read confirmed by a round of heartbeats.
     pub const READ_INDEX: &str = "ask a majority";
-    /// By the lease.
+    /// A read under the leader's lease.
     pub const READ_LEASE: &str = "trust the leader's lease";
     /// A stale read of the node's local state.
     pub const READ_STALE: &str = "may be old";
     /// Split the cluster.
     pub const PARTITION: &str = "Partition";
-    /// While choosing.
+    /// The hint while the user chooses a side.
     pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw round them.";
-    /// Do it.
+    /// Applies the partition.
     pub const SPLIT: &str = "Split off";
-    /// Leave it.
+    /// Cancels the partition.
     pub const CANCEL: &str = "Cancel";
     /// Mend everything.
     pub const HEAL: &str = "Heal";
@@ -133,7 +133,7 @@ pub mod act {
     /// Sends it.
     pub const ORDER: &str = "Send";
 
-    /// A command to begin with.
+    /// The initial text of the command field.
     #[must_use]
     pub fn example(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
         use quorumscope_core::machine::any::MachineKind;
@@ -147,7 +147,7 @@ pub mod act {
     /// The field of a name that is read.
     pub const NAME: &str = "name";
 
-    /// A name to begin with.
+    /// The initial text of the name field.
     #[must_use]
     pub fn example_name(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
         use quorumscope_core::machine::any::MachineKind;
@@ -161,14 +161,14 @@ pub mod act {
     /// A proposal needs a key.
     pub const NO_KEY: &str = "Write a key first.";
 
-    /// Lie together with those who lie already.
+    /// Makes a node lie together with the existing liars.
     #[must_use]
     pub fn together(others: &[quorumscope_core::types::NodeId]) -> String {
         let names = crate::words::joined(others, ", ");
         format!("with {names}")
     }
 
-    /// The same, where it is read aloud alone.
+    /// The accessible name of that button.
     #[must_use]
     pub fn together_in(trick: &str, others: &[quorumscope_core::types::NodeId]) -> String {
         format!("{trick} {}", together(others))

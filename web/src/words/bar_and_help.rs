@@ -1,14 +1,14 @@
-//! What do the bar at the top, the notices and the help sheet say?
+//! Text for the top bar, the notices and the help sheet.
 
 /// The bar at the top.
 pub mod bar {
     /// The list of scenarios.
     pub const SCENARIO: &str = "Scenario";
-    /// Over those with a lesson.
+    /// The heading of the scenarios that have a lesson.
     pub const LESSONS: &str = "Lessons";
-    /// What can be typed there.
+    /// The filter's placeholder.
     pub const SEARCH: &str = "split brain, byzantine …";
-    /// Nothing fits that.
+    /// No scenario matches the filter.
     pub const NOT_FOUND: &str = "No scenario has such a name.";
 
     /// How much of a lesson was read.
@@ -19,7 +19,7 @@ pub mod bar {
 
     /// Beside the seed.
     pub const SEED: &str = "seed";
-    /// What was typed there is none.
+    /// The typed seed is invalid.
     pub const NO_SEED: &str = "A seed is a whole number below 2^53; the run has kept its own.";
     /// Another seed.
     pub const NEXT_SEED: &str = "Try another seed";
@@ -31,15 +31,15 @@ pub mod bar {
     pub const LANES: &str = "Lanes";
     /// The log alone.
     pub const LOG: &str = "Log";
-    /// Which views.
+    /// The name of the group of views.
     pub const VIEWS: &str = "Views";
-    /// Copies the link.
+    /// Opens the share dialog.
     pub const SHARE: &str = "Share";
-    /// What it does.
+    /// The share button's tooltip.
     pub const SHARE_TITLE: &str = "A link to this very moment, or a file";
     /// To lecture mode.
     pub const LECTURE: &str = "Lecture mode (L)";
-    /// And back.
+    /// Out of lecture mode.
     pub const LEAVE_LECTURE: &str = "Leave lecture mode (L)";
     /// Help.
     pub const HELP: &str = "Keys and help";
@@ -49,11 +49,11 @@ pub mod bar {
     pub const TO_DARK: &str = "Dark theme";
     /// Beside the name of a live cluster.
     pub const LIVE: &str = "live";
-    /// The connection to it is gone.
+    /// The live cluster has disconnected.
     pub const OFFLINE: &str = "offline";
-    /// It did not let the page in.
+    /// The live cluster refused the page.
     pub const REFUSED: &str = "refused";
-    /// Where to go then.
+    /// The link to the simulations, shown without a connection.
     pub const SIMULATIONS: &str = "Open the simulations";
     /// Before the names of rules.
     pub const RULE_OFF: &str = "rule off: ";
@@ -72,24 +72,24 @@ pub mod share {
     pub const TITLE: &str = "Share this moment";
     /// Over the note.
     pub const NOTE: &str = "A note to show with the link (optional)";
-    /// An example of one.
+    /// The note's placeholder.
     pub const NOTE_EXAMPLE: &str = "n1 has just crashed. Who can win the next election?";
-    /// Beside the tick.
+    /// The checkbox's label.
     pub const LECTURE: &str = "Open in lecture mode";
-    /// Copies it.
+    /// Copies the link.
     pub const COPY: &str = "Copy link";
-    /// Hands the records out.
+    /// Saves the records.
     pub const SAVE: &str = "Save as a trace file";
     /// Opens the page with snippets and exports.
     pub const EMBED: &str = "Embed, or export as an image or video";
-    /// In the place of a link.
+    /// Replaces the link if the run has no scenario.
     pub const NO_LINK: &str = "A link holds a scenario, and this run has none: it comes from a live cluster or from a file. \
         Save the trace and share that file.";
     /// Over a note that came with a link.
     pub const FROM_LINK: &str = "Note";
 }
 
-/// Notices that pass.
+/// Temporary notices.
 pub mod notice {
     use quorumscope_core::record::Command;
     use quorumscope_core::types::Time;
@@ -103,14 +103,14 @@ pub mod notice {
     /// Opened from a link that another version made.
     pub const OTHER_ENGINE: &str =
         "Another version of Quorumscope made this link; the run may differ from the one that was shared.";
-    /// The simulation beside the page has not come up, or has ended.
+    /// The simulation's worker did not start, or has stopped.
     pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
     /// A file beside a live cluster.
     pub const FILE_BESIDE_LIVE: &str = "Open the simulations first: a trace cannot be shown beside a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
-    /// The browser refuses.
+    /// The browser refused to save a file.
     pub const NOT_SAVED: &str = "The browser did not let the page save a file.";
 
     /// A trace is being opened.
@@ -119,7 +119,7 @@ pub mod notice {
         format!("Opening {name}.")
     }
 
-    /// A trace was handed out.
+    /// A trace was saved.
     #[must_use]
     pub fn saved(name: &str) -> String {
         format!("Saved as {name}. This page opens it, and so does quorumscope trace show.")
@@ -135,12 +135,12 @@ pub mod notice {
     pub const SELECT_FIRST: &str = "Select a node first: click it, or press its number.";
     /// The address names nothing that the page knows.
     pub const UNKNOWN_ADDRESS: &str = "the address names no run that this page knows";
-    /// What is seen in the place of a run that cannot be opened, as a visit begins.
+    /// Follows the error about an invalid link at the start of a visit.
     pub const FIRST_INSTEAD: &str = "Another run is open instead.";
-    /// And later.
+    /// Follows that error later in a visit.
     pub const GOES_ON: &str = "The run that you see goes on.";
 
-    /// Why a run cannot be opened, and what is seen instead.
+    /// Joins the reason why a run cannot be opened with the sentence about its replacement.
     #[must_use]
     pub fn and(reason: &str, instead: &str) -> String {
         let mut letters = reason.chars();
@@ -169,7 +169,7 @@ pub mod notice {
         format!("{who} {what} now; you are looking at {}.", crate::words::marks::clock(looked_at))
     }
 
-    /// Connection to the live cluster.
+    /// The connection to the live cluster was lost.
     pub const DISCONNECTED: &str = "The connection to the live cluster is gone. What was recorded stays here.";
 }
 
@@ -178,7 +178,7 @@ pub mod help {
 
     /// Title.
     pub const TITLE: &str = "Keys and signs";
-    /// What the page is, in one line.
+    /// Describes the page in one line.
     pub const ABOUT: &str =
         "Every picture, panel and mark shows one instant of one recorded run. Move the cursor and all of them follow.";
     /// The link to the documentation site.

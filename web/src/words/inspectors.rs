@@ -1,4 +1,4 @@
-//! What does the panel at the right say?
+//! Text for the right panel.
 
 /// The inspector.
 pub mod inspect {
@@ -8,21 +8,21 @@ pub mod inspect {
     pub const NOTHING: &str = "Click a node, a link, a message or a log entry to see what it knows and why.";
     /// Row: role.
     pub const ROLE: &str = "role";
-    /// Row: how threatened it feels.
+    /// Row: its threat level.
     pub const THREAT: &str = "threat";
-    /// Row: what the cluster has decided of its lies.
+    /// Row: its conviction.
     pub const CONVICTED: &str = "convicted";
     /// Row: how it lies.
     pub const LIES: &str = "lies";
-    /// Row: what others hold instead.
+    /// Row: the conflict with other nodes' entries.
     pub const DIFFERS: &str = "differs";
     /// Row: which epoch it is in.
     pub const EPOCH: &str = "epoch";
     /// Row: leader.
     pub const LEADER: &str = "leader";
-    /// Row: what it is to the cluster.
+    /// Row: its part in the cluster.
     pub const PART: &str = "part";
-    /// Row: the configuration that acts at it.
+    /// Row: the configuration in effect at the node.
     pub const MEMBERS: &str = "members";
     /// Row: a leader's rounds.
     pub const ROUND: &str = "heartbeat";
@@ -44,13 +44,13 @@ pub mod inspect {
     pub const UNKNOWN: &str = "unknown";
     /// Links of a node.
     pub const LINKS: &str = "Links";
-    /// What a node's machine holds.
+    /// The heading of a node's state machine.
     pub const STATE: &str = "State machine";
     /// It has no contents.
     pub const EMPTY: &str = "empty";
-    /// What a leader knows.
+    /// The heading of a leader's table of followers.
     pub const PROGRESS: &str = "Follower progress";
-    /// The chain behind it.
+    /// The heading of the causal chain.
     pub const CHAIN: &str = "What led to it";
     /// Client operations.
     pub const CLIENTS: &str = "Client operations";
@@ -77,7 +77,7 @@ pub mod inspect {
     /// The message waits for a disk.
     pub const WAITS: &str = "Not sent yet: it waits until what it promises is on its sender's disk.";
 
-    /// The message leaves later than the moment that is seen.
+    /// The message leaves after the cursor's time.
     #[must_use]
     pub fn unsent(at: quorumscope_core::types::Time) -> String {
         format!("Not sent yet at this moment: it leaves at {}.", super::inspector::at(at))
@@ -88,7 +88,7 @@ pub mod inspect {
     pub const DURABLE_ON: &str = "durable on";
     /// Entry: known committed on.
     pub const COMMITTED_ON: &str = "known committed on";
-    /// Back to nothing.
+    /// Closes the selection, a sheet or a notice.
     pub const CLOSE: &str = "Close";
 }
 
@@ -121,7 +121,7 @@ pub mod inspector {
         format!("Node {node}")
     }
 
-    /// Since when a node lies, and since when as it does now.
+    /// Since when a node lies, and since when it uses its current tricks.
     #[must_use]
     pub fn since(since: Time, at: Time) -> String {
         match since == at {
@@ -130,14 +130,14 @@ pub mod inspector {
         }
     }
 
-    /// Whom a liar deceives.
+    /// A liar's victims.
     #[must_use]
     pub fn against(against: &[Endpoint]) -> String {
         let names = crate::words::joined(against, ", ");
         if names.is_empty() { String::new() } else { format!("It targets {names}.") }
     }
 
-    /// Which epoch a node is in.
+    /// A node's epoch.
     #[must_use]
     pub fn epoch(own: u64, newest: u64, up: bool) -> String {
         match up {
@@ -165,7 +165,7 @@ pub mod inspector {
         format!("Link {from} → {to}")
     }
 
-    /// What a click on a link does.
+    /// The label of the button that cuts or mends a link.
     #[must_use]
     pub fn link(from: NodeId, to: NodeId, cut: bool) -> String {
         if cut { format!("mend {from} → {to}") } else { format!("cut {from} → {to}") }
@@ -181,7 +181,7 @@ pub mod inspector {
         if up { format!("{length} {entries}, {} committed", commit.0) } else { format!("{length} {entries} on disk") }
     }
 
-    /// What an edge subscribes to: names where they are known, and how many are not.
+    /// An edge's subscriptions: the known names, and the number of unnamed ranges.
     #[must_use]
     pub fn holds(names: &[&str], others: usize) -> String {
         let unnamed = match others {
@@ -192,7 +192,7 @@ pub mod inspector {
         names.iter().map(|name| (*name).to_owned()).chain(unnamed).collect::<Vec<_>>().join(", ")
     }
 
-    /// What of its log an edge got without its body.
+    /// How many commands in an edge's log have no body.
     #[must_use]
     pub fn left_out(left_out: usize, commands: usize) -> String {
         match (left_out, commands) {
@@ -224,7 +224,7 @@ pub mod inspector {
         format!("{:.0} ms ago", ago.0 as f64 / 1_000.0)
     }
 
-    /// A leader's rounds: what its lease and check-quorum rest on.
+    /// A leader's last confirmed heartbeat, on which its lease and check-quorum rely.
     #[must_use]
     pub fn rounds(rounds: &Rounds, now: Time) -> String {
         match rounds.proven {
@@ -233,7 +233,7 @@ pub mod inspector {
         }
     }
 
-    /// Up to where a machine has come.
+    /// The heading of a state machine, with its applied index.
     #[must_use]
     pub fn state(through: LogIndex) -> String {
         format!("{} through entry {}", super::inspect::STATE, through.0)
@@ -258,7 +258,7 @@ pub mod inspector {
         format!("writing ({writes}), synced through {durable}{held}")
     }
 
-    /// The chain behind something.
+    /// The heading of the causal chain, with its length.
     #[must_use]
     pub fn chain(length: usize) -> String {
         format!("{} ({length})", super::inspect::CHAIN)
@@ -294,7 +294,7 @@ pub mod insight {
     /// Nothing is worth a line.
     pub const QUIET: &str = "Only heartbeats.";
 
-    /// Why a node is what it is.
+    /// The question about a node's role.
     #[must_use]
     pub fn role(view: &View, node: NodeId) -> String {
         let Some(shown) = view.nodes.get(&node) else { return String::new() };
@@ -317,14 +317,14 @@ pub mod insight {
         format!("Why is {node} {article}{role}?")
     }
 
-    /// Why these vote and no others.
+    /// The question about the set of voters.
     #[must_use]
     pub fn voters(view: &View) -> String {
         let names = crate::words::joined(&view.voters, ", ");
         format!("Why do {names} vote?")
     }
 
-    /// Why it voted as it did.
+    /// The question about a node's last vote.
     #[must_use]
     pub fn vote(node: NodeId) -> String {
         format!("How did {node} vote last?")
@@ -336,7 +336,7 @@ pub mod insight {
         format!("Why is entry {}{} committed?", index.0, if is { "" } else { " not" })
     }
 
-    /// The crash of a node, as the person reads it who asked for it.
+    /// Explains a crash that the user caused.
     #[must_use]
     pub fn by_hand(node: NodeId) -> String {
         format!("You crashed {node}. What was on its disk survives.")
@@ -347,7 +347,7 @@ pub mod insight {
 pub mod checks {
     use quorumscope_core::types::{NodeId, Span};
 
-    /// An expectation that is settled later than the moment that is seen, or not at all yet.
+    /// An expectation that is not settled at the cursor.
     pub const OPEN: &str = "not settled at this moment";
     /// A run that is not there yet has no verdicts.
     pub const COMPUTING: &str = "No verdict yet: the run is being computed.";
@@ -366,7 +366,7 @@ pub mod checks {
     #[must_use]
     pub fn told(what: &str, took: Span) -> String {
         let ms = took.0 as f64 / 1_000.0;
-        // A live cluster may tell of question and answer in one report: that is no measured time.
+        // A live cluster may report request and answer together, and then no duration was measured.
         if ms < 0.5 {
             return what.into();
         }

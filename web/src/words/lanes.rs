@@ -1,4 +1,4 @@
-//! What does the space-time diagram say?
+//! Text for the space-time diagram.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -11,7 +11,7 @@ pub const WIDER: &str = "More time in the diagram ([)";
 /// A narrower one.
 pub const NARROWER: &str = "Less time in the diagram (])";
 
-/// A message with what became of it.
+/// Describes a message and its fate.
 #[must_use]
 pub fn flight(flight: &Flight) -> String {
     let Flight { from, to, departed, end, face, .. } = flight;
@@ -30,7 +30,7 @@ pub fn learned(node: NodeId, index: LogIndex) -> String {
     format!("{node} knows that the log up to entry {} is committed", index.0)
 }
 
-/// Too much happened.
+/// The window has too many messages to draw.
 #[must_use]
 pub fn left_out(count: u64) -> String {
     format!("{count} more messages are not drawn: show less time (]).")

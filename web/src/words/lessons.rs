@@ -1,4 +1,4 @@
-//! What does the panel at the left say, apart from the lessons' own texts?
+//! Text for the left panel, apart from the lessons' own texts.
 
 /// The panel at the left.
 pub mod lesson {
@@ -26,23 +26,23 @@ pub mod lesson {
 
     /// After a prediction, while the run plays.
     pub const WATCH: &str = "Watch the run.";
-    /// It came so.
+    /// The prediction was right.
     pub const RIGHT: &str = "✓ Right.";
-    /// It came otherwise.
+    /// The prediction was wrong.
     pub const OTHERWISE: &str = "✕ The run shows the answer with the tick.";
-    /// The run was changed, and nothing of it came.
+    /// No choice came true, because the run was changed.
     pub const NONE_CAME: &str = "None of these happens in this run.";
     /// To the page before.
     pub const BACK: &str = "Back";
-    /// The page anew.
+    /// Restarts the page.
     pub const AGAIN: &str = "Again";
-    /// What that does.
+    /// The tooltip of that button.
     pub const AGAIN_TITLE: &str = "Start this page's run again";
     /// To the next page.
     pub const NEXT: &str = "Next";
     /// To the next lesson.
     pub const NEXT_LESSON: &str = "Next lesson";
-    /// Behind the last lesson.
+    /// Leads on from the last lesson.
     pub const NEXT_SCENARIO: &str = "On to the scenarios";
     /// Over the title of a live cluster.
     pub const LIVE: &str = "Live cluster";
@@ -50,7 +50,7 @@ pub mod lesson {
     pub const TRY: &str = "Try this";
     /// Replaces the time of a step that waits for a condition.
     pub const THEN: &str = "then";
-    /// What a scenario does by itself.
+    /// The heading of a scenario's steps.
     #[must_use]
     pub fn steps(count: usize) -> String {
         format!("Steps of this scenario ({count})")
@@ -69,11 +69,11 @@ pub mod lesson {
 
     /// A time in a text.
     pub const GO_THERE: &str = "Go to this moment";
-    /// Over a run that is not seen yet.
+    /// The heading while a run is being computed.
     pub const COMPUTING: &str = "Not there yet";
     /// A live cluster.
     pub const LIVE_TEXT: &str = "These are native nodes. The page shows the records that they send to the relay.";
-    /// What to try with it.
+    /// Suggestions for a live cluster.
     pub const LIVE_TRIES: [&str; 3] = [
         "Select the leader and crash it. Once their timers have run out, the others elect the next.",
         "Press Space to pause, choose 1/40 and play it again slowly.",
@@ -82,16 +82,16 @@ pub mod lesson {
     /// A scenario from a link or a file.
     pub const OWN: &str =
         "This run came with a link. Its scenario lists every action. Step through it, or change it from any moment on.";
-    /// What to try with it.
+    /// Suggestions for such a scenario.
     pub const OWN_TRIES: [&str; 2] =
         ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];
 }
 
-/// A run of one's own.
+/// The form for a custom run.
 pub mod own {
     /// Opens the form.
     pub const TITLE: &str = "Start a run of your own";
-    /// What the run is called.
+    /// The run's name.
     pub const NAME: &str = "A run of your own";
     /// The protocol.
     pub const PROTOCOL: &str = "protocol";
@@ -100,13 +100,13 @@ pub mod own {
     pub const MACHINE: &str = "state machine";
     /// Timings.
     pub const PROFILE: &str = "profile";
-    /// Who votes.
+    /// The number of voters.
     pub const VOTERS: &str = "voters";
-    /// Who may join.
+    /// The number of spare nodes.
     pub const SPARE: &str = "spare nodes";
-    /// Begins.
+    /// Starts the run.
     pub const START: &str = "Start";
-    /// What it is.
+    /// The run's description.
     pub const TEXT: &str =
         "Nothing is planned in this run: do what you like with it. Spare nodes join when you add them.";
 }

@@ -1,4 +1,4 @@
-//! What does the page say?
+//! The page's texts.
 //!
 //! This folder has all user-facing text that is not specific to a protocol, so that it can be translated in one place.
 //! Each area of the page has a file. The names of messages, roles and events come from the lab (`trace::face`,
@@ -19,7 +19,7 @@ pub use lessons::{lesson, own};
 pub use stages::{board, hints, log, stage};
 pub use timeline::{marks, search, time};
 
-/// What is said in the place of a run that is being computed.
+/// The text that replaces a run while it is being computed.
 #[must_use]
 pub fn computing(computing: &crate::model::Computing) -> String {
     let crate::model::Computing { name, known, until } = computing;
@@ -55,7 +55,7 @@ pub mod regions {
     pub const LOG: &str = "Logs of all nodes";
     /// The board.
     pub const BOARD: &str = "Votes that the replicas have received";
-    /// What covers everything.
+    /// The blank screen.
     pub const BLANK: &str = "Show the picture again";
     /// The panel at the right.
     pub const INSPECTOR: &str = "Inspector";

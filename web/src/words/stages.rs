@@ -68,7 +68,7 @@ pub mod log {
     /// A snapshot that comes in parts.
     pub const ARRIVING: &str = "the leader sends its snapshot, part by part";
 
-    /// How far it has come.
+    /// The progress of a snapshot transfer.
     #[must_use]
     pub fn arriving(offset: u64, total: u64) -> String {
         format!("snapshot {offset}/{total} B")
@@ -87,7 +87,7 @@ pub mod log {
         }
     }
 
-    /// The same in the table.
+    /// The cell of the compacted prefix.
     #[must_use]
     pub fn compacted(through: LogIndex) -> String {
         format!("snapshot … {}", through.0)
@@ -120,13 +120,13 @@ pub mod log {
     }
 }
 
-/// Who has said what.
+/// The board of votes.
 pub mod board {
     use quorumscope_core::types::NodeId;
 
-    /// What the marks of a grid mean.
+    /// The legend of the grids.
     pub const GRID_KEY: &str = "Each grid shows the votes that one replica has received, one row for each voter. ■ received · ◩ the previous step counts here too · □ awaited. Below: 2/3 is two votes of the three that make a quorum, ✓4 is a quorum of four. ✓ above: committed there.";
-    /// What letters at the head of a grid mean, while there are any.
+    /// The legend of the letters above a grid, shown if there are any.
     pub const BATCH_KEY: &str = "A, B …: replicas hold different batches or histories for this sequence number; a vote counts for its own letter alone.";
 
     /// A batch's description, with its letter among the conflicting batches.
@@ -135,7 +135,7 @@ pub mod board {
         format!("{words}, {letter} of the conflicting batches")
     }
 
-    /// What the marks of a tree mean.
+    /// The legend of the tree.
     pub const TREE_KEY: &str = "A box is a block, its number the view; filled ✓: committed somewhere; ◆ a quorum has voted for it; H: replicas whose highest certificate is for it; L: replicas locked on it.";
     /// A node that does not run has heard nothing.
     pub const DOWN: &str = "does not run";
@@ -164,7 +164,7 @@ pub mod board {
         format!("What {node} has heard")
     }
 
-    /// How many have spoken: of how many that are needed, or that it is enough. More than enough is no fraction.
+    /// The votes received out of those needed, or a check mark for a quorum. A quorum is not shown as a fraction.
     #[must_use]
     pub fn of(heard: usize, needed: u32, full: bool) -> String {
         match full {
@@ -187,7 +187,7 @@ pub mod board {
         format!("{requests} req")
     }
 
-    /// Who it is that a sign speaks of.
+    /// The nodes that a sign applies to.
     #[must_use]
     pub fn by(sign: &str, nodes: &[NodeId], of: usize) -> String {
         match nodes.len() {
@@ -198,7 +198,7 @@ pub mod board {
     }
 }
 
-/// What to try next, a line each.
+/// One-line hints that suggest what to try next.
 pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
@@ -219,10 +219,10 @@ pub mod hints {
         }
     }
 
-    /// A node that does nothing, and what brings it back.
+    /// A node that is paused or down.
     #[derive(Clone, Copy, Debug)]
     pub struct Stopped {
-        /// Which.
+        /// The node.
         pub node: NodeId,
         /// Whether it is paused; else it is down.
         pub paused: bool,
@@ -251,15 +251,15 @@ pub mod hints {
 
     /// Nothing is there yet.
     pub const WAITING: &str = "Waiting for the first records.";
-    /// An election, standing still.
+    /// An election, while playback is paused.
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
         format!("An election is on. Press play{step} and watch the dots fill: each is a vote.")
     }
-    /// An election, running.
+    /// An election, during playback.
     pub const ELECTION: &str = "An election is on. The dots are votes: full is granted, dashed is on its way.";
-    /// Soon.
+    /// No node leads, and an election is about to start.
     pub const ELECTION_SOON: &str = "Nobody leads. The first timer to run out asks for votes.";
     /// After a crash, with no leader.
     pub const NO_LEADER: &str = "Nobody leads now. The next timer to run out starts an election.";
@@ -296,7 +296,7 @@ pub mod hints {
     /// A view change.
     pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the view up; once a quorum does, the next leader begins.";
 
-    /// A leader, and operations, where nodes may lie.
+    /// A leader and client operations, in a Byzantine protocol.
     #[must_use]
     pub fn leader_and_liars(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
@@ -328,7 +328,7 @@ pub mod hints {
         format!("{node}'s timer is about to run out. Press ▶{space} and watch it ask for votes.")
     }
 
-    /// A leader, and nothing asked for.
+    /// A leader, and no client request yet.
     #[must_use]
     pub fn leader(node: NodeId, device: Device) -> String {
         let p = device.keys(" (P)");
@@ -367,7 +367,7 @@ pub mod hints {
         }
     }
 
-    /// Something broke.
+    /// A property is violated.
     #[must_use]
     pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool, device: Device) -> String {
         let back = device.keys(" (Shift ←)");

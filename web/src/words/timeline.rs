@@ -1,4 +1,4 @@
-//! What does the timeline say?
+//! Text for the timeline.
 
 /// The timeline.
 pub mod time {
@@ -75,14 +75,14 @@ pub mod search {
     pub const OPEN: &str = "Search messages and events (/)";
     /// The field.
     pub const LABEL: &str = "Search messages and events";
-    /// What can be typed.
+    /// The field's placeholder.
     pub const EXAMPLE: &str = "n3, heartbeat, crashed …";
-    /// To the next place.
+    /// To the next hit.
     pub const NEXT: &str = "Next (Enter, or N on the page)";
-    /// To the place before.
+    /// To the previous hit.
     pub const BEFORE: &str = "Previous (Shift Enter)";
 
-    /// How many places there are, and which one is seen.
+    /// The number of hits, and which one is selected.
     #[must_use]
     pub fn found(text: &str, place: Option<usize>, count: usize) -> String {
         match (place, count) {

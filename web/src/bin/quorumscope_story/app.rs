@@ -8,7 +8,7 @@ use yew::prelude::*;
 use crate::model::{Action, Model, Notice};
 use crate::{js, parts};
 
-/// What a part or the browser asks for.
+/// A request from a component or from the browser.
 #[derive(Clone)]
 pub enum Message {
     Act(Action),

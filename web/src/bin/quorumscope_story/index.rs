@@ -33,7 +33,7 @@ pub struct Lookups {
     pub events: Vec<(At, Event)>,
     /// The points at which a step of the cursor stops.
     pub stops: Vec<At>,
-    /// What each lane holds.
+    /// The content of each lane.
     pub lanes: Vec<Content>,
     /// Each span's track in its lane; `None` for a role.
     pub tracks: Vec<Option<u8>>,
@@ -51,7 +51,7 @@ pub enum Event {
     Arrow(usize),
 }
 
-/// What a lane holds.
+/// The content of a lane.
 #[derive(Clone, Default)]
 pub struct Content {
     pub has_roles: bool,
@@ -125,7 +125,7 @@ impl Index {
 }
 
 impl Lookups {
-    /// Whether the files told nothing at all.
+    /// Whether the files yielded nothing.
     pub fn is_empty(&self) -> bool {
         self.story.lanes.is_empty() && self.story.values.is_empty() && self.story.marks.is_empty()
     }

@@ -14,7 +14,7 @@ use crate::words;
 
 #[wasm_bindgen(raw_module = "./story-browser.js")]
 extern "C" {
-    /// Reads the files of the field that an event is about, alone or with those that are shown.
+    /// Reads the files of the event's input field. With `add`, they join the files already shown.
     #[wasm_bindgen(js_name = openChosen)]
     pub fn open_chosen(event: &Event, add: bool);
     #[wasm_bindgen(js_name = openExample)]
@@ -32,14 +32,14 @@ extern "C" {
     pub fn switch_theme();
 }
 
-/// Files on their way into a story, in the worker.
+/// Reads files into a story, in the worker.
 #[wasm_bindgen]
 #[derive(Default)]
 pub struct Reading(Reader);
 
 #[wasm_bindgen]
 impl Reading {
-    /// No file yet.
+    /// A reader without files.
     #[wasm_bindgen(constructor)]
     pub fn new() -> Self {
         Self::default()

@@ -1,7 +1,7 @@
 //! `story.html`: shows what the logs, traces and histories of other systems tell.
 //!
-//! The module serves two ends. In a worker it reads files into a story; in the window it shows one. Read `model` next
-//! for the state, `scene` for the geometry, and `parts` for the markup.
+//! The module has two roles. In a worker it reads files into a story; in the window it shows one. Read `model` next for
+//! the state, `scene` for the geometry, and `parts` for the markup.
 
 mod app;
 #[path = "../../parts/icons.rs"]

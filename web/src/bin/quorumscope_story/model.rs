@@ -25,7 +25,7 @@ pub struct Model {
     pub notice: Option<Notice>,
 }
 
-/// What the banner says.
+/// The content of the banner.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Notice {
     /// Bytes; `total` is 0 if it is unknown.
@@ -62,7 +62,7 @@ pub enum Finding {
     Check(usize),
 }
 
-/// What a pointer went down on.
+/// The surface on which a pointer was pressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surface {
     Lanes,
@@ -121,7 +121,7 @@ impl Action {
     pub const ZOOM_IN: Self = Self::Zoom(0.5, None);
     pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
 
-    /// What a key does. `words::KEYS` lists them.
+    /// The action of a key. `words::KEYS` lists the keys.
     pub fn of_key(key: &str, shift: bool) -> Option<Self> {
         Some(match key {
             "ArrowLeft" if shift => Self::Pan(-100.0),
@@ -178,7 +178,7 @@ impl View {
         view
     }
 
-    /// Takes a later version of the story. What was at its end stays at its end; the rest stays where it is.
+    /// Takes a later version of the story. A cursor or window at the end follows the end; otherwise they stay.
     fn update(&mut self, index: Index, live: bool) {
         let (old, new) = (&self.index.story, &index.story);
         if self.window == Window::whole(old) {

@@ -1,4 +1,4 @@
-//! Where the picture draws what. Shapes that share a few pixels merge, so any story gives a bounded picture.
+//! The geometry of the picture. Shapes that share a few pixels merge, so any story gives a bounded picture.
 
 use quorumscope_story::{At, LaneId, LaneKind, MarkKind, Span, SpanKind};
 
@@ -25,7 +25,7 @@ const TRACK_HEIGHT: f64 = 19.0;
 /// Up to this many lanes get tall rows in a wide picture.
 const FEW_LANES: usize = 5;
 
-/// What a row of the picture shows.
+/// The subject of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// The causes of leader changes.
@@ -358,7 +358,7 @@ pub fn activity(index: &Index, scale: Scale) -> Vec<f64> {
     columns.filter(|x| before(*x) < before(x + BAR_PX)).collect()
 }
 
-/// Which of two merged spans shows.
+/// Of two merged spans, the one with the higher rank is shown.
 fn span_rank(kind: SpanKind) -> u8 {
     match kind {
         SpanKind::Follower | SpanKind::Done | SpanKind::Unknown => 0,
@@ -369,7 +369,7 @@ fn span_rank(kind: SpanKind) -> u8 {
     }
 }
 
-/// Which of two merged marks shows.
+/// Of two merged marks, the one with the higher rank is shown.
 fn mark_rank(kind: Option<MarkKind>) -> u8 {
     match kind {
         None | Some(MarkKind::Step) => 0,

@@ -1,4 +1,4 @@
-//! Every word that the page itself says. The story brings its own sentences.
+//! The page's own texts. The story brings its own sentences.
 
 use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, time};
 

@@ -34,8 +34,7 @@ impl<R: Rules> Rounds<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         if self.is_end(sequence) {
-            // The final state is no checkpoint of this instance: a node that installed it would not know that it is the
-            // last.
+            // The final state is no checkpoint: a node that installed it would not know that it is the last.
             self.snapshots.end = Some(made);
             return;
         }
@@ -178,8 +177,7 @@ impl<R: Rules> Rounds<R> {
         self.root(now, out);
     }
 
-    /// Restarts the history after a checkpoint. If the replica had a different history, it acknowledges nothing more in
-    /// this term.
+    /// Restarts the history after a checkpoint. A replica with another history acknowledges nothing more in this term.
     fn forget_history(&mut self, sequence: Sequence, chain: Hash256) {
         if self.chain.hash_at(sequence) != Some(chain) {
             if let Some(accepted) = self.accepted.as_mut().filter(|accepted| accepted.term == self.term) {

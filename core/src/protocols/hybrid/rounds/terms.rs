@@ -301,7 +301,7 @@ impl<R: Rules> Rounds<R> {
         let linked = links
             .windows(2)
             .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
-        // What this replica has committed since it asked is not needed again.
+        // Skip the links that this replica has committed since it asked.
         let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
         let follows = rest.first().is_some_and(|first| first.sequence() == self.committed.next());
         if !self.fetching.is_some_and(leads_there) || !linked || !follows || !self.continues(&rest) {

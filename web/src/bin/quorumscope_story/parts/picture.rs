@@ -11,7 +11,7 @@ use crate::model::{Action, Surface, View};
 use crate::scene::Scene;
 use crate::{js, words};
 
-/// So many pixels of the wheel double the window.
+/// This many pixels of wheel movement double the window.
 const WHEEL_PX: f64 = 240.0;
 /// The pixels of a line, for a wheel that counts lines.
 const LINE_PX: f64 = 32.0;
