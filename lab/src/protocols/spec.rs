@@ -1,7 +1,7 @@
-//! What does a protocol support, and how does a run configure it?
+//! The features and settings of each protocol.
 //!
-//! Each protocol answers in its `setup.rs`, with `SPEC`, `Settings`, `defaults` and `is_kind`. This file generates the
-//! dispatch from the registry.
+//! Each protocol's `setup.rs` supplies `SPEC`, `Settings`, `defaults` and `is_kind`. This file generates the dispatch
+//! from the registry.
 
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::protocols::raft::Profile;
@@ -26,7 +26,7 @@ pub(crate) struct Spec {
     pub(crate) counters: &'static [&'static str],
 }
 
-/// Something that only some protocols support.
+/// A feature that only some protocols support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// A node joins as a learner before it votes.
@@ -247,7 +247,7 @@ impl ProtocolName {
         family == Some("session") || family == Some(self.name()) || (family == Some("epoch") && self.has_epochs())
     }
 
-    /// The protocol whose runs show best what breaks without a rule.
+    /// The protocol that best shows the effect of switching a rule off.
     #[must_use]
     pub fn of_rule(rule: Rule) -> Self {
         Self::ALL.into_iter().find(|protocol| protocol.has(rule)).unwrap_or(Self::Raft)

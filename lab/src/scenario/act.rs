@@ -1,7 +1,7 @@
-//! Which commands does a step run?
+//! Translates steps to commands.
 //!
-//! A step names its targets by selectors; the simulator takes ids. This file translates both ways, so that a command by
-//! hand can become a step.
+//! A step names its targets by selectors; the simulator takes ids. This file translates both ways, so that an
+//! interactive command can become a step.
 
 use quorumscope_core::few;
 use quorumscope_core::membership::MembershipChange;
@@ -14,7 +14,7 @@ use crate::protocols::is_kind;
 use crate::sim::{MessageEvent, Simulation};
 use crate::view::Content;
 
-/// A pattern with its ends resolved.
+/// A pattern with its endpoints resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Filter {
     from: Option<Vec<Endpoint>>,
@@ -23,7 +23,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// Resolves the ends of a pattern.
+    /// Resolves the endpoints of a pattern.
     pub(super) fn new(simulation: &Simulation, bindings: &Bindings, pattern: &Pattern) -> Result<Self, String> {
         let named = named(simulation, bindings, &[&pattern.from, &pattern.to]);
         let side = |targets: &Targets| {
@@ -32,7 +32,7 @@ impl Filter {
         Ok(Self { from: side(&pattern.from)?, to: side(&pattern.to)?, kind: pattern.kind.clone() })
     }
 
-    /// Whether a message fits.
+    /// Whether a message matches.
     pub(super) fn fits(&self, message: &MessageEvent) -> bool {
         self.means(message.from, message.to, &message.content)
     }
@@ -46,7 +46,7 @@ impl Filter {
 /// Makes the command for one message.
 pub(super) type MessageCommand = fn(RecordId) -> Command;
 
-/// The pattern of a command on messages, and what it does to each.
+/// The pattern of a command on messages, and the command to apply to each match.
 pub(super) fn pattern_of(command: &StepCommand) -> Option<(&Pattern, MessageCommand)> {
     match command {
         StepCommand::Hold(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Hold)),
@@ -66,7 +66,7 @@ pub(super) fn commands(
     command.translate(&ToIds { simulation, bindings, skip_held: matches!(command, StepCommand::Hold(_)) })
 }
 
-/// A command by hand, as a step can write it.
+/// Converts an interactive command to a step's command.
 pub(super) fn as_step(mut command: Command) -> Result<StepCommand, String> {
     match &mut command {
         Command::Partition(groups) if groups.iter().all(Vec::is_empty) => return Ok(StepCommand::Heal),
@@ -195,7 +195,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
     }
 }
 
-/// Whom the lists name without `rest`.
+/// The endpoints that the lists name, ignoring `rest`.
 fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Vec<Endpoint> {
     let selectors = lists.iter().flat_map(|list| list.iter()).filter(|selector| **selector != Selector::Rest);
     selectors

@@ -16,7 +16,7 @@ use crate::sim::NodeFace;
 use crate::text;
 
 impl Scene<'_> {
-    /// Those who are counted.
+    /// The live, honest members.
     fn counted_on(&self) -> Result<Vec<(NodeId, NodeFace<'_>)>, Unmet> {
         let counts = self.members_now();
         let honest = select::live(self.simulation).filter(|(node, face)| !face.lies && counts.contains(node));
@@ -67,7 +67,7 @@ impl Scene<'_> {
                 let down = if reference.log.is_none() { first } else { node };
                 return Err(format!("{down} is down").into());
             };
-            // What a snapshot has taken the place of was committed; the checkers compare those states.
+            // Entries that a snapshot replaced were committed; the checkers compare those states.
             let first_index = one.base().index.max(other.base().index);
             let last = one.last_index().max(other.last_index());
             let is_equal = |index| {
@@ -99,7 +99,7 @@ impl Scene<'_> {
     }
 }
 
-/// All that are to hold the whole log: edges hold a part.
+/// The members that replicate the whole log. Edges hold only a part.
 fn whole(members: &Membership) -> Vec<NodeId> {
     members.members().filter(|node| members.edge(*node).is_none()).collect()
 }

@@ -1,4 +1,4 @@
-//! Claims about who is counted where all are to agree.
+//! Tests of which members must agree.
 
 use crate::scenario::{Run, Scenario};
 
@@ -9,7 +9,7 @@ fn judged(text: &str) -> Vec<(bool, String)> {
     run.expectations().iter().map(|result| (result.held == Some(true), result.detail.clone())).collect()
 }
 
-/// Four vote and n5 stands by; n5 gets n4's vote. Steps and expectations follow.
+/// Four nodes vote and n5 stands by, then n5 replaces n4. `rest` adds steps and expectations.
 fn with_a_change(protocol: &str, rest: &str) -> Vec<(bool, String)> {
     judged(&format!(
         "protocol = \"{protocol}\"\nsigner = \"cheap\"\nnodes = 5\nvoters = 4\nuntil = \"6s\"\n\

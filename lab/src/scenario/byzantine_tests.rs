@@ -1,4 +1,4 @@
-//! What does a scenario say of protocols whose nodes may lie?
+//! Tests of scenarios for the Byzantine protocols.
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::Role;
@@ -162,8 +162,8 @@ fn clients_of_nodes_that_may_lie_read_through_the_log() {
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
 }
 
-/// docs/hybrid.md, 7: every entry with commit evidence keeps its index and hash in every later instance. Agreement
-/// is by index across the phases, whoever has decided first, so a checker that finds nothing says just that.
+/// docs/hybrid.md, 7: every entry with commit evidence keeps its index and hash in every later instance. The checker
+/// compares by index across all phases, whichever node decided first, so a run without violations shows this.
 #[test]
 fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {
     let text = include_str!("../../../tests/scenarios/hybrid-under-attack.toml");
@@ -190,7 +190,7 @@ fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {
     }
 }
 
-/// One liar more than PBFT bears: the run says so by breaking what one alone never breaks.
+/// One liar more than PBFT tolerates breaks agreement. One liar alone does not.
 #[test]
 fn two_liars_of_four_break_agreement_and_one_of_them_alone_does_not() {
     let two = include_str!("../../../tests/scenarios/pbft-two-liars.toml");

@@ -10,9 +10,9 @@ pub use crate::suggest::{nearest, unknown};
 /// A scenario that cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
-    /// The line of the document, from 1, where the error has a place.
+    /// The line in the document, counted from 1, if the error has one.
     pub line: Option<u32>,
-    /// What is wrong, and what would be right.
+    /// The problem, and how to fix it.
     pub message: String,
 }
 
@@ -26,13 +26,13 @@ impl fmt::Display for ScenarioError {
 }
 
 impl ScenarioError {
-    /// An error without a place.
+    /// An error without a line.
     #[must_use]
     pub fn new(message: impl Into<String>) -> Self {
         Self { line: None, message: one_line(&message.into()) }
     }
 
-    /// An error at a place in the text.
+    /// An error at a position in the text.
     pub(crate) fn at(text: &str, place: &Range<usize>, message: impl Into<String>) -> Self {
         let before = text.get(..place.start.min(text.len())).unwrap_or(text);
         let line = u32::try_from(before.bytes().filter(|byte| *byte == b'\n').count() + 1).ok();

@@ -1,7 +1,7 @@
-//! Does a fact hold at this moment of a run?
+//! Evaluates facts at the current moment of a run.
 //!
-//! Facts are read from the world: nodes, disks, the oracle's commits, what
-//! clients saw. When they are to hold is judged in `judge`.
+//! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `judge` decides when
+//! they must hold.
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::StateMachine as _;
@@ -22,19 +22,18 @@ use crate::sim::{NodeFace, Simulation};
 use crate::text;
 use crate::view::{OperationView, Violation};
 
-/// How many steps the search for an order of the clients' operations may take: far more than honest runs need, and less
-/// than a second.
+/// The most steps of a linearizability search: far more than correct runs need, and less than a second.
 pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 
 /// The message for a linearizability search that ended without an answer.
 pub const UNDECIDED: &str =
     "nobody can tell: the search for an order that explains what clients saw ran out of its budget";
 
-/// What a fact is judged against.
+/// The state that facts are evaluated against.
 pub(super) struct Scene<'a> {
-    /// The world.
+    /// The simulation.
     pub(super) simulation: &'a Simulation,
-    /// What names mean.
+    /// The targets of bound names.
     pub(super) bindings: &'a Bindings,
     /// The calm after the last fault.
     pub(super) calm: Calm,
@@ -42,11 +41,11 @@ pub(super) struct Scene<'a> {
 
 /// Why a fact does not hold.
 pub(super) enum Unmet {
-    /// Something contradicts it.
+    /// The run contradicts it.
     Contradiction(String),
     /// One of its selectors matches no node.
     NoMatch(String),
-    /// The search for an order of the clients' operations ran out of its budget.
+    /// The linearizability search ran out of its budget.
     Undecided,
 }
 
@@ -64,7 +63,7 @@ impl Unmet {
         }
     }
 
-    /// Whether an expectation held that ends with this.
+    /// The expectation's result; `None` if undecided.
     pub(super) fn held(&self) -> Option<bool> {
         match self {
             Self::Contradiction(_) | Self::NoMatch(_) => Some(false),
@@ -155,7 +154,7 @@ impl Scene<'_> {
         select::nodes(self.simulation, self.bindings, selectors, &[]).map_err(Unmet::NoMatch)
     }
 
-    /// The nodes named, or all live ones where none is, but for liars.
+    /// The named nodes, or all live honest nodes if none is named.
     fn meant(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
         if selectors.is_empty() {
             let honest = select::live(self.simulation).filter(|(_, face)| !face.lies);
@@ -241,7 +240,7 @@ impl Scene<'_> {
     /// Whether the entry of this index and term, wherever it is stored, is this operation.
     fn holds_operation(&self, index: LogIndex, term: Term, operation: &AnyCommand) -> bool {
         let is_it = |entry: &Entry| entry.term == term && operation_of(entry).as_ref() == Some(operation);
-        // Snapshots may have taken its place everywhere; the oracle remembers it.
+        // Snapshots may have replaced the entry on all nodes, but the oracle keeps it.
         if self.simulation.decided_entry(index).is_some_and(is_it) {
             return true;
         }
@@ -251,7 +250,7 @@ impl Scene<'_> {
         })
     }
 
-    /// What breaks a property, or any.
+    /// A violation of this property; `None` matches any.
     fn broken(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
@@ -280,7 +279,7 @@ impl Scene<'_> {
         }
     }
 
-    /// The last operation of this text.
+    /// The latest operation with this text.
     fn asked(&self, operation: &str) -> Result<&OperationView, Unmet> {
         let asked = self.simulation.operations().filter(|asked| asked.operation == operation);
         asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("no client asked \"{operation}\"").into())
@@ -339,7 +338,7 @@ impl Scene<'_> {
         }
     }
 
-    /// What keeps the run from being live, once it is time to judge.
+    /// The liveness violation, if any; `None` before the deadline.
     fn progress(&self) -> Option<Option<Violation>> {
         let is_time = self.simulation.now() >= self.calm.deadline();
         let leader = select::leader(self.simulation);
@@ -347,7 +346,7 @@ impl Scene<'_> {
     }
 }
 
-/// What does not hold at a node, and that it has lost its store, where that may be why.
+/// Adds to a failure's detail that the node has lost its disk, if it has: that may be the cause.
 pub(super) fn with_disk(detail: String, node: NodeId, face: &NodeFace<'_>) -> String {
     if face.new_disk { format!("{detail}; the disk of {node} is new") } else { detail }
 }
@@ -356,7 +355,7 @@ fn nobody(found: Option<NodeId>) -> String {
     found.map_or_else(|| "nobody".into(), |node| node.to_string())
 }
 
-/// The operation in an entry, where it is a client's command.
+/// The operation in an entry, if the entry is a client's command.
 fn operation_of(entry: &Entry) -> Option<AnyCommand> {
     match Payload::decode(&entry.payload)? {
         Payload::Command { command, .. } => AnyCommand::decode(&command),

@@ -1,4 +1,4 @@
-//! Does the run do what is expected of it?
+//! Checks a run against its expectations.
 //!
 //! An expectation *at* an instant is checked after all events of that instant. One *by* a time passes as soon as it
 //! holds. An *always* expectation is checked after every event, and a selector that matches no node yet does not fail
@@ -16,13 +16,13 @@ use super::units::print_instant;
 pub struct ExpectationResult {
     /// The expectation in one line, as a scenario has it.
     pub text: String,
-    /// The same as a sentence.
+    /// The expectation as a sentence.
     pub sentence: String,
     /// Whether it held; `None` while it is open, or if no check could decide it.
     pub held: Option<bool>,
-    /// What contradicts it, or when it came true.
+    /// The contradiction, or the time at which it came true.
     pub detail: String,
-    /// When that was known: at its instant, when it came true or was contradicted, or as the run ended.
+    /// When the result became known: at its instant, when it came true or was contradicted, or at the end of the run.
     pub settled: Option<Time>,
 }
 
@@ -38,12 +38,12 @@ impl ExpectationResult {
 #[derive(Clone, Debug)]
 pub(super) struct Judge {
     results: Vec<ExpectationResult>,
-    /// Expectations that want to be looked at after every event.
+    /// The number of open expectations that are checked after every event.
     watched: u32,
 }
 
 impl Judge {
-    /// Nothing is judged yet. The expectations of steps come last.
+    /// A judge with all expectations open. The expectations of steps come last.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let open =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
@@ -55,7 +55,7 @@ impl Judge {
         Self { results: own.chain(of_steps).collect(), watched: u32::try_from(watched).unwrap_or(u32::MAX) }
     }
 
-    /// Judges what a step expects, now that it takes place.
+    /// Judges a step's expectation when the step runs.
     pub(super) fn step(&mut self, scenario: &Scenario, place: usize, facts: &[Fact], scene: &Scene<'_>) {
         let before = scenario.steps.iter().take(place).filter(|step| expected_by(step).is_some()).count();
         let Some(result) = self.results.get_mut(scenario.expect.len() + before) else { return };
@@ -70,7 +70,7 @@ impl Judge {
         &self.results
     }
 
-    /// Whether anything is looked at after every event.
+    /// Whether any expectation is checked after every event.
     pub(super) fn is_watching(&self) -> bool {
         self.watched > 0
     }
@@ -80,7 +80,7 @@ impl Judge {
         expect.iter().zip(&self.results).filter_map(|(expect, result)| due_at(expect, result)).min()
     }
 
-    /// Judges expectations for the instant `at`: nothing more happens in it.
+    /// Judges the expectations for the instant `at`, after its last event.
     pub(super) fn instant(&mut self, expect: &[Expect], at: Time, scene: &Scene<'_>) {
         for (expect, result) in expect.iter().zip(&mut self.results) {
             if due_at(expect, result) == Some(at) {
@@ -136,7 +136,7 @@ impl Judge {
     }
 }
 
-/// What a step expects, if that is what it is for.
+/// The facts that a step expects, if any.
 fn expected_by(step: &Step) -> Option<&[Fact]> {
     (!step.expect.is_empty()).then_some(&step.expect)
 }
@@ -147,7 +147,7 @@ fn settle(result: &mut ExpectationResult, at: Time, held: Option<bool>, detail: 
     result.settled = Some(at);
 }
 
-/// The instant for which an expectation is still to be judged, if it is for one.
+/// The instant of an open `at` expectation.
 fn due_at(expect: &Expect, result: &ExpectationResult) -> Option<Time> {
     match expect.when {
         When::At(at) => Some(at).filter(|_| result.settled.is_none()),
@@ -155,7 +155,7 @@ fn due_at(expect: &Expect, result: &ExpectationResult) -> Option<Time> {
     }
 }
 
-/// Whether an expectation is looked at after every event. What can only grow worse is judged at the end.
+/// Whether an expectation is checked after every event. Violations are permanent, so invariants wait for the end.
 fn is_watched(expect: &Expect) -> bool {
     let only_at_end = |fact: &Fact| matches!(fact, Fact::Invariant(_) | Fact::Linearizable);
     match expect.when {

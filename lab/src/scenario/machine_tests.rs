@@ -1,4 +1,4 @@
-//! Can scenarios ask the workflow and the cluster what stands under a name?
+//! Tests of reads by name from the workflow and cluster state machines.
 
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::record::Command;

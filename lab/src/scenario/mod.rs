@@ -68,7 +68,7 @@ const DEFAULT_DISK: (Span, Span) = (Span(500), Span(2_000));
 const DEFAULT_UNTIL: Time = Time(10_000_000);
 
 impl Scenario {
-    /// A run of so many nodes without steps, with one client that acts by hand.
+    /// A scenario with this many nodes, no steps, and one interactive client.
     #[must_use]
     pub fn new(protocol: ProtocolName, nodes: u32, seed: u64) -> Self {
         Self {
@@ -97,7 +97,7 @@ impl Scenario {
     /// Reads a document.
     ///
     /// # Errors
-    /// One line: where, what is wrong, and what would be right.
+    /// One line with the location, the problem and its fix.
     pub fn from_toml(text: &str) -> Result<Self, ScenarioError> {
         file::read(text)
     }
@@ -108,7 +108,7 @@ impl Scenario {
         file::write::scenario(self)
     }
 
-    /// What the run starts from.
+    /// The run's initial setup.
     #[must_use]
     pub fn setup(&self) -> Setup {
         let rules = self.rules_off.iter().fold(Switches::all_on(), |switches, rule| switches.without(*rule));
@@ -134,7 +134,7 @@ impl Scenario {
         }
     }
 
-    /// Ends the run at this time. What would come later is left out.
+    /// Ends the run at this time, and removes later steps and `at` expectations.
     pub fn end_at(&mut self, until: Time) {
         self.until = until;
         self.steps.retain(|step| step.at <= until);
@@ -143,13 +143,13 @@ impl Scenario {
 }
 
 impl Step {
-    /// A step that does something at a time.
+    /// A step that runs a command at a time.
     #[must_use]
     pub fn new(at: Time, command: StepCommand) -> Self {
         Self { at, after: None, wait: None, bind: Vec::new(), command: Some(command), expect: Vec::new() }
     }
 
-    /// The step in one line, for people.
+    /// The step in one line, for display.
     #[must_use]
     pub fn text(&self) -> String {
         file::write::step_text(self)
@@ -163,7 +163,7 @@ impl Step {
 }
 
 impl Expect {
-    /// The expectation in one line, for people.
+    /// The expectation in one line, for display.
     #[must_use]
     pub fn text(&self) -> String {
         file::write::expect_text(self)

@@ -1,4 +1,4 @@
-//! Does `[network]` survive writing and reading?
+//! Tests of reading and writing `[network]`.
 
 use quorumscope_core::types::Span;
 

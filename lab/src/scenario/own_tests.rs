@@ -131,13 +131,13 @@ fn one_node_has_settings_of_its_own() {
     }
 }
 
-/// A cluster may need as long as its most patient node.
+/// A cluster may need as long as its node with the longest timeout.
 #[test]
 fn the_bound_for_progress_follows_the_longest_timeout_and_the_slowest_clock() {
     let own = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
                [[step]]\nat = \"1s\"\nheal = true\n[[expect]]\nat = \"1900ms\"\nlive = true\n";
     let mut run = Run::new(&read(own)).expect("it can run");
     run.run_to_end();
-    // It is judged at its own time, whenever something happened last.
+    // The expectation is judged at its own time, not at that of the last event.
     assert_eq!(run.expectations()[0].detail, "it is 1900 ms, and the bound for progress ends at 41000 ms: look later");
 }

@@ -1,4 +1,4 @@
-//! Which faults does a run of an exploration meet?
+//! Fault profiles and plans for explorations.
 //!
 //! A plan gives the number of faults of each kind. `draw` uses the seed to decide where and when they occur.
 
@@ -19,16 +19,16 @@ use crate::sim::Network;
 /// Shortest run of a profile.
 pub const SHORTEST_RUN: Time = Time(30_000_000);
 
-/// How rough a run is.
+/// The intensity of a run's faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
-    /// Clients only.
+    /// Clients and no faults.
     None,
     /// Some loss, a crash, a partition.
     Light,
-    /// Everything at once.
+    /// All kinds of faults.
     Heavy,
-    /// Everything at once, and some of the nodes lie.
+    /// All kinds of faults, and Byzantine nodes.
     Byzantine,
 }
 
@@ -45,10 +45,10 @@ pub enum Liars {
 }
 
 impl Profile {
-    /// All of them.
+    /// All profiles.
     pub const ALL: [Self; 4] = [Self::None, Self::Light, Self::Heavy, Self::Byzantine];
 
-    /// As it is written.
+    /// The profile's name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl Profile {
         }
     }
 
-    /// What such a run meets.
+    /// The profile's workload and faults.
     #[must_use]
     pub fn plan(self) -> Plan {
         let calm = Plan { settings: self.settings(), ..Plan::default() };
@@ -79,7 +79,7 @@ impl Profile {
                 drop_ppm: 50_000,
                 duplicate_ppm: 20_000,
                 latency: ROUGH_LATENCY,
-                // Some of them are given up, and 200 are still answered.
+                // Clients give up some operations, and 200 are still answered.
                 think: (Span::from_millis(80), Span::from_millis(320)),
                 operations: 250,
                 clients: 4,
@@ -111,14 +111,13 @@ impl Profile {
     }
 }
 
-/// Latencies so different that messages overtake each other.
+/// A latency range so wide that messages overtake each other.
 const ROUGH_LATENCY: (Span, Span) = (Span(1_000), Span(30_000));
 
-/// The links of the profile for wide areas.
+/// The latency of the WAN profile.
 const WAN_LATENCY: (Span, Span) = (Span::from_millis(50), Span::from_millis(150));
 
-/// The first client reads through the log, the second by a round, the third by the leader's lease, the fourth takes
-/// what any node has.
+/// The read modes of four clients: through the log, by read index, by lease, and stale.
 const MIXED_READS: [Option<ReadHow>; 4] = [None, Some(ReadHow::Index), Some(ReadHow::Lease), Some(ReadHow::Stale)];
 
 /// The workload and the number of faults of a run. The seed decides the rest.
@@ -126,17 +125,17 @@ const MIXED_READS: [Option<ReadHow>; 4] = [None, Some(ReadHow::Index), Some(Read
 pub struct Plan {
     /// Operations of all clients together.
     pub operations: u32,
-    /// How many clients.
+    /// The number of clients.
     pub clients: u64,
-    /// Over how many keys.
+    /// The number of keys.
     pub keys: u32,
-    /// How long clients think.
+    /// A client's pause between operations.
     pub think: (Span, Span),
     /// How long a client waits before it tries another node.
     pub client_timeout: Span,
-    /// Loss until the calm, in parts per million.
+    /// Message loss until the faults end, in parts per million.
     pub drop_ppm: u32,
-    /// Duplication until the calm, in parts per million.
+    /// Message duplication until the faults end, in parts per million.
     pub duplicate_ppm: u32,
     /// One-way latency.
     pub latency: (Span, Span),
@@ -150,7 +149,7 @@ pub struct Plan {
     pub downtime: (Span, Span),
     /// The percentage of crashes and partitions that target the leader.
     pub at_leader_percent: u64,
-    /// Of the crashes, how many lose their disk.
+    /// The number of crashes that lose the disk.
     pub lost_disks: u32,
     /// Whether a node that was never a member takes the place of one that lost its disk.
     pub replaced: bool,
@@ -166,16 +165,16 @@ pub struct Plan {
     pub slow_disks: u32,
     /// Disks that hang for a while.
     pub hung_disks: u32,
-    /// Whether a disk hangs from the calm on and for ever, in a quarter of the seeds.
+    /// Whether a disk hangs for ever once the other faults end, in a quarter of the seeds.
     pub hangs_on: bool,
     /// Rounds in which a node leaves the cluster, comes back as a learner and gets its vote again.
     pub changes: u32,
-    /// Rounds in which a node outside takes the place of a voter, and the voter comes back, where voters change by
-    /// epochs; in about half of the seeds.
+    /// Rounds in which a spare node replaces a voter, and the voter returns. They apply to protocols with epochs, in
+    /// about half of the seeds.
     pub epochs: u32,
     /// Whether only one node changes its part at a time.
     pub one_by_one: bool,
-    /// Rounds in which a node leaves the cluster and observes it for a while; calm gives it its vote back.
+    /// Rounds in which a node leaves the cluster and observes for a while. It votes again after the faults end.
     pub observers: u32,
     /// Rounds in which a node that is no member joins as an edge, each time with other ranges; it stays after the
     /// last one.
@@ -183,28 +182,28 @@ pub struct Plan {
     /// Whether every second node is in another zone and some zones are preferred for the leader, in about half
     /// of the seeds.
     pub zones: bool,
-    /// How long such a round takes.
+    /// The duration of an observer's or an edge's round.
     pub observing: (Span, Span),
-    /// Clocks that run at another rate from then on.
+    /// Lasting changes of a clock's rate.
     pub drifts: u32,
     /// How far those rates may be from true time, in parts per million; leases hold up to Raft's own bound.
     pub drift_ppm: u32,
     /// Clocks that jump forward.
     pub skews: u32,
-    /// Election timers that fire out of turn.
+    /// Election timers that are forced to fire.
     pub timeouts: u32,
     /// Requests to transfer leadership.
     pub transfers: u32,
     /// The clients' read modes, assigned in turn. A clock jump breaks the bound that leases rely on, so a seed has
     /// either lease reads or clock jumps.
     pub reads: [Option<ReadHow>; 4],
-    /// After how many tries clients give up, in turn; 0 for never. What was tried without an answer stays unknown.
+    /// The clients' retry limits, assigned in turn; 0 for none. The outcome of an unanswered operation stays unknown.
     pub attempts: [u32; 4],
     /// The clients' write classes, assigned in turn: whether a write may be answered before a quorum has it.
     pub classes: [Class; 4],
     /// The settings of each protocol.
     pub settings: Settings,
-    /// How nodes and clients sign, where they do.
+    /// The signature scheme, if the protocol signs.
     pub signer: Scheme,
     /// Whether the machine, sessions, times to live, classes, message limits and snapshot triggers vary by seed.
     pub varied: bool,

@@ -1,14 +1,14 @@
-//! Which properties can an expectation name?
+//! The properties that an expectation can name.
 //!
-//! The checkers' properties, and the contracts that the simulator enforces on its nodes. Scenarios write them in lower
-//! case with hyphens.
+//! They are the checkers' properties, and the contracts that the simulator enforces on its nodes. Scenarios write them
+//! in lower case with hyphens.
 
 use crate::check::property;
 
 /// Matches any property.
 pub const ANY: &str = "any";
 
-/// What the world itself checks.
+/// The simulator's own checks.
 const WORLD: [&str; 3] = ["writes continue the log", "a promise waits for its write", "broken invariant"];
 
 /// All properties, as violations name them.
@@ -16,13 +16,13 @@ pub fn all() -> impl Iterator<Item = &'static str> {
     property::ALL.into_iter().chain(WORLD)
 }
 
-/// As scenarios write it.
+/// A property's name in scenario files.
 #[must_use]
 pub fn slug(property: &str) -> String {
     property.to_lowercase().replace(' ', "-")
 }
 
-/// The property that is meant.
+/// The property with this name.
 #[must_use]
 pub fn named(word: &str) -> Option<&'static str> {
     property::named(word).or_else(|| WORLD.into_iter().find(|known| slug(known) == slug(word)))

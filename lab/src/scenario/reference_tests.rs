@@ -1,7 +1,7 @@
-//! Does the reference of scenario files say what the reader does?
+//! Tests that the reference of scenario files matches the reader.
 //!
-//! `docs/scenarios.md` is read here: its examples are carried out, and every
-//! word that the reader knows must stand in it. Prose is not judged.
+//! The tests run the examples in `docs/scenarios.md`, and check that it lists every word that the reader knows. They do
+//! not check the prose.
 
 use super::document::Selector;
 use super::file::{forms, setup, steps};
@@ -10,10 +10,10 @@ use crate::adversary::Trick;
 
 const REFERENCE: &str = include_str!("../../../docs/scenarios.md");
 
-/// What an example that shows only a part is put after.
+/// The header that completes a partial example.
 const HEAD: &str = "protocol = \"raft\"\nnodes = 5\nseed = 11\nuntil = \"5s\"\n";
 
-/// The fenced TOML of the reference, each with what it lacks to be a scenario.
+/// The reference's TOML examples, each completed to a scenario.
 fn examples() -> Vec<String> {
     let blocks = REFERENCE.split("```toml\n").skip(1);
     let blocks = blocks.map(|rest| rest.split("```").next().expect("split gives at least one part"));

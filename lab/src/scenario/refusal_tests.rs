@@ -1,4 +1,4 @@
-//! Is what another protocol has, and a lie that could do nothing, refused at the line of the wrong word?
+//! Tests that the reader refuses other protocols' words and ineffective lies, at the right line.
 
 use core::ops::Range;
 
@@ -8,7 +8,7 @@ use super::file::{setup, steps};
 use super::tests::FULL;
 use super::{ProtocolName, Run, Scenario};
 
-/// The line of a step's or an expectation's only word comes after these.
+/// The first three lines of a scenario.
 fn head(protocol: &str, nodes: &str) -> String {
     format!("protocol = \"{protocol}\"\nnodes = {nodes}\nuntil = \"2s\"\n")
 }
@@ -75,7 +75,7 @@ fn an_expectation_in_words_of_another_protocol_is_refused_with_what_there_is() {
     }
 }
 
-/// Nothing would ever be held, dropped or waited for.
+/// No message would ever match such a kind.
 #[test]
 fn a_kind_of_message_of_another_protocol_is_refused_with_what_there_is() {
     let step = |protocol, step| refused(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", head(protocol, "4")));
@@ -87,7 +87,7 @@ fn a_kind_of_message_of_another_protocol_is_refused_with_what_there_is() {
     assert_eq!(step("hybrid", "after = { arrived = \"any\" }"), "it is read");
 }
 
-/// The words that people use for each protocol mean what the run has.
+/// Each protocol's customary role names match the roles in a run.
 #[test]
 fn a_primary_is_a_leader_and_nobody_is_convicted_where_nobody_lies() {
     for (protocol, leads, follows) in
@@ -181,7 +181,7 @@ fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
     assert!(raft.ends_with(": raft has no liars: it tolerates only crashes"), "{raft}");
 }
 
-/// A node without a vote says nothing that counts. Where voters change by epochs it may get one.
+/// A non-voter's messages do not count. With epochs, it may become a voter.
 #[test]
 fn a_spare_lies_only_where_it_may_get_a_vote() {
     let spare = "voters = 4\n[[step]]\nat = \"1s\"\n[step.byzantine]\nas = [\"silent\"]\nnode = [\"n1\",\n\"n5\"]\n";
@@ -197,7 +197,7 @@ fn a_spare_lies_only_where_it_may_get_a_vote() {
     }
 }
 
-/// Who leads is known only when the step runs.
+/// The leader is known only when the step runs.
 #[test]
 fn what_a_word_stands_for_is_judged_when_the_step_runs() {
     let text = format!(
@@ -281,7 +281,7 @@ fn every_key_with_a_wrong_value_is_named_with_its_line() {
     }
 }
 
-/// The keys of a document that stand before an equals sign, each with the place of its value.
+/// Collects the keys that precede an equals sign, each with the byte range of its value.
 fn values<'t>(text: &str, table: &'t DeTable<'_>, all: &mut Vec<(&'t str, Range<usize>)>) {
     for (key, value) in table {
         if text[..value.span().start].trim_end().ends_with('=') {
@@ -305,7 +305,7 @@ fn a_value_of_any_wrong_kind_is_refused_where_it_stands() {
         let line = format!("line {}: ", FULL[..place.start].lines().count());
         for wrong in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
             let message = refused(&format!("{}{wrong}{}", &FULL[..place.start], &FULL[place.end..]));
-            // Without the names that it binds, later steps are wrong.
+            // An empty `bind` makes later steps invalid.
             if (key, wrong) == ("bind", "{}") {
                 continue;
             }

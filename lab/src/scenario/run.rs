@@ -1,4 +1,4 @@
-//! How does a scenario become a run?
+//! Runs a scenario.
 //!
 //! A [`Run`] executes the scenario's steps on a simulation. A step runs after all events of its time, or after a given
 //! number of events. `waiting` handles steps with a condition. An interactive command runs at once and becomes a step,
@@ -30,7 +30,7 @@ use waiting::{Waiting, listens};
 pub struct Run {
     scenario: Arc<Scenario>,
     simulation: Simulation,
-    /// The first step whose turn has not come. Steps that wait for the one before them have no turn of their own.
+    /// The first step that has not had its turn. Steps that wait for their predecessor have no turn of their own.
     next: usize,
     /// Steps that wait.
     waiting: Vec<Waiting>,
@@ -39,7 +39,7 @@ pub struct Run {
     judge: Judge,
     calm: Calm,
     error: Option<RunError>,
-    /// Whether a step that cannot be carried out is skipped, and those that were.
+    /// Whether a failed step is skipped. `skipped` lists those steps.
     forgiving: bool,
     skipped: Vec<(Time, RunError)>,
     ended: bool,
@@ -61,7 +61,7 @@ pub struct RunError {
     pub number: u64,
     /// The step in one line.
     pub step: String,
-    /// What is wrong.
+    /// The reason for the failure.
     pub message: String,
 }
 
@@ -69,12 +69,12 @@ impl Run {
     /// A run at time 0.
     ///
     /// # Errors
-    /// Settings that cannot run.
+    /// The settings are invalid.
     pub fn new(scenario: &Scenario) -> Result<Self, ScenarioError> {
         Self::by(Simulation::new, scenario)
     }
 
-    /// A run at time 0 whose world is made so.
+    /// A run at time 0 whose simulation `make` builds.
     pub(crate) fn by(
         make: impl FnOnce(Setup) -> Result<Simulation, SetupError>,
         scenario: &Scenario,
@@ -99,7 +99,7 @@ impl Run {
         })
     }
 
-    /// The world.
+    /// The simulation.
     #[must_use]
     pub fn simulation(&self) -> &Simulation {
         &self.simulation
@@ -147,7 +147,7 @@ impl Run {
         self.ended || self.error.is_some()
     }
 
-    /// Whether every expectation held and every step could be carried out; says nothing before the end.
+    /// Whether the run has ended, every expectation held and every step could be carried out.
     #[must_use]
     pub fn succeeded(&self) -> bool {
         self.ended && self.error.is_none() && self.expectations().iter().all(|result| result.held == Some(true))
@@ -255,7 +255,7 @@ impl Run {
     /// Executes an interactive command now and adds it to the scenario as a step.
     ///
     /// # Errors
-    /// A command that cannot be carried out changes nothing and says why.
+    /// The reason why the command cannot be carried out. The run is then unchanged.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         let now = self.simulation.now();
         let written = act::as_step(command).map_err(CommandError::Value)?;
@@ -273,7 +273,7 @@ impl Run {
         let scenario = Arc::make_mut(&mut self.scenario);
         scenario.steps.insert(self.next, step);
         self.next += 1;
-        // When steps took place that had waited is known to the old calm only.
+        // Only the old calm knows when the steps that waited ran.
         let begins = self.calm.begins;
         self.calm = calm(scenario);
         self.calm.begins = self.calm.begins.max(begins);
@@ -298,7 +298,7 @@ impl Run {
         judge(&mut self.judge, &self.scenario.expect, &scene);
     }
 
-    /// Judges expectations for instants before `next`, each at its own time: nothing more happens in them.
+    /// Judges the expectations for instants before `next`, each at its own time. Those instants have no more events.
     fn judge_instants(&mut self, next: Time) {
         while let Some(instant) = self.judge.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
             self.simulation.reach(instant);
@@ -315,11 +315,11 @@ impl Run {
         self.ended = true;
     }
 
-    /// Carries out the step at this place of the list, or says why it cannot be.
+    /// Runs the step at this index, or reports its failure.
     fn run_step(&mut self, place: usize) {
         let scenario = Arc::clone(&self.scenario);
         let Some(step) = scenario.steps.get(place) else { return };
-        // A skipped step leaves nothing half done behind.
+        // A skipped step must have no partial effects.
         let before = self.forgiving.then(|| self.simulation.clone());
         if let Err(message) = self.carry_out(step, place) {
             if let Some(before) = before {
@@ -329,7 +329,7 @@ impl Run {
         }
     }
 
-    /// A step cannot be carried out: the run ends, or goes on without it.
+    /// Handles a failed step: the run ends, or skips the step if it is forgiving.
     fn fail(&mut self, place: usize, message: String) {
         let step = self.scenario.steps.get(place).map(Step::text).unwrap_or_default();
         let error = RunError { number: place as u64 + 1, step, message };
@@ -356,7 +356,7 @@ impl Run {
         let by_pattern = act::pattern_of(written);
         for command in &commands {
             match self.simulation.command(command) {
-                // One command of a pattern may take away what the next one meant.
+                // One command of a pattern may remove the message that the next one targets.
                 Err(CommandError::NoMessage(_)) if by_pattern.is_some() => {}
                 other => other.map_err(|error| error.to_string())?,
             }
@@ -365,7 +365,7 @@ impl Run {
             && let Some(lasting) = pattern.lasting
         {
             let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
-            // What this step has treated itself is not treated again.
+            // Skip the messages that this step has already handled.
             self.simulation.take_passing();
             self.lasting.push(ActivePattern { command, filter, until: self.simulation.now() + lasting });
         }
@@ -383,7 +383,7 @@ impl Run {
         few::sort(&mut left, |a, b| a.name < b.name);
         for passing in left {
             if let Some(lasting) = self.lasting.iter().find(|lasting| lasting.filter.fits(passing)) {
-                // A message that is gone already needs no treatment.
+                // The command fails harmlessly if the message is already gone.
                 let _ = self.simulation.command(&(lasting.command)(passing.name.0));
             }
         }

@@ -16,7 +16,7 @@ use crate::view::Liveness;
 /// The targets of bound names.
 pub(super) type Bindings = LiteMap<String, Vec<Endpoint>>;
 
-/// The live leader of the highest term; of two in one term (a broken run) the first.
+/// The live leader of the highest term; the first one if a broken run has two in that term.
 pub(super) fn leader(simulation: &Simulation) -> Option<NodeId> {
     leaders(simulation).first().copied()
 }
@@ -36,7 +36,7 @@ fn foremost(simulation: &Simulation) -> Option<NodeId> {
     leader(simulation).or_else(|| furthest().map(|(node, _)| node))
 }
 
-/// The nodes that run, with what can be seen of them.
+/// The running nodes, with their observable state.
 pub(super) fn live(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeFace<'_>)> {
     faces(simulation).filter(|(_, face)| face.liveness == Liveness::Up)
 }
@@ -47,9 +47,9 @@ pub(super) fn faces(simulation: &Simulation) -> impl Iterator<Item = (NodeId, No
     nodes.filter_map(|node| simulation.node(*node).map(|face| (*node, face)))
 }
 
-/// All that the selectors name, sorted, each once.
+/// The targets of the selectors, sorted and distinct.
 ///
-/// `named` is what the step names otherwise: `rest` is all but that.
+/// `named` holds the step's other targets, which `rest` excludes.
 pub(super) fn resolve(
     simulation: &Simulation,
     bindings: &Bindings,
@@ -67,7 +67,7 @@ pub(super) fn resolve(
     Ok(few::distinct(all))
 }
 
-/// The same, where only nodes are meant.
+/// Resolves selectors that must name only nodes.
 pub(super) fn nodes(
     simulation: &Simulation,
     bindings: &Bindings,

@@ -11,7 +11,7 @@ use super::document::{
 use super::units::print_span;
 use crate::text;
 
-/// The whole expectation: when, and what.
+/// An expectation as a sentence.
 pub(super) fn expectation(expect: &Expect) -> String {
     let when = match expect.when {
         When::At(time) => format!("At {}", time_text(Span(time.0))),
@@ -21,7 +21,7 @@ pub(super) fn expectation(expect: &Expect) -> String {
     format!("{when}: {}.", facts(&expect.facts))
 }
 
-/// What a step expects, when it takes place.
+/// A step's expectation as a sentence.
 pub(super) fn at_step(step: &Step, expected: &[Fact]) -> String {
     let when = match &step.wait {
         None => format!("at {}", time_text(Span(step.at.0))),
@@ -32,7 +32,7 @@ pub(super) fn at_step(step: &Step, expected: &[Fact]) -> String {
     format!("{}{}: {}.", first.unwrap_or_default(), letters.as_str(), facts(expected))
 }
 
-/// Facts that hold together.
+/// Joins facts that must hold together.
 pub(super) fn facts(facts: &[Fact]) -> String {
     facts.iter().map(fact).collect::<Vec<_>>().join("; ")
 }
@@ -123,7 +123,7 @@ fn commit(commit: &Commit) -> String {
     }
 }
 
-/// A property by its own name.
+/// A property's name in quotation marks.
 fn property(name: &str) -> String {
     format!("“{}”", name.to_lowercase())
 }
@@ -149,7 +149,7 @@ pub(super) fn all_of(targets: &[Selector], nobody: &str) -> String {
     if targets.is_empty() { nobody.to_owned() } else { targets.iter().map(one).collect::<Vec<_>>().join(", ") }
 }
 
-/// What a step waits for, as part of a sentence.
+/// A step's condition, as part of a sentence.
 pub(super) fn wait_text(wait: &Wait) -> String {
     let trigger = match &wait.trigger {
         Some(Trigger::Facts(awaited)) => {
@@ -163,7 +163,7 @@ pub(super) fn wait_text(wait: &Wait) -> String {
     if wait.delay > Span(0) { format!("{} {trigger}", time_text(wait.delay)) } else { trigger }
 }
 
-/// A message by what a pattern says of it.
+/// Describes the messages that a pattern matches.
 pub(super) fn message_text(pattern: &Pattern) -> String {
     let kind = pattern.kind.as_deref().unwrap_or("message");
     let side = |word: &str, ends: &[Selector]| match ends.is_empty() {
@@ -173,7 +173,7 @@ pub(super) fn message_text(pattern: &Pattern) -> String {
     format!("{kind}{}{}", side("from", &pattern.from), side("to", &pattern.to))
 }
 
-/// The name of what became of an early answer.
+/// The name of an early answer's outcome.
 pub(super) fn fate_name(fate: Fate) -> &'static str {
     match fate {
         Fate::Open => "open",

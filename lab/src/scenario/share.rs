@@ -1,4 +1,4 @@
-//! How does a whole run fit into a link?
+//! Share links, which encode a whole run.
 //!
 //! A link is `#v1.` followed by deflated postcard data in base64url. The data holds the scenario with all interactive
 //! steps, the engine's version, the cursor, the layout, the branch and the run's expected digest. An optional second
@@ -14,32 +14,32 @@ use super::document::Scenario;
 use super::error::ScenarioError;
 use super::file::MAX_DOCUMENT_BYTES;
 
-/// The version of the engine in this build: runs of another one may differ.
+/// This build's engine version. Another version may produce different runs.
 pub const ENGINE: &str = env!("CARGO_PKG_VERSION");
 
-/// What every link of this version begins with.
+/// The prefix of every link of this version.
 pub const PREFIX: &str = "#v1.";
 
 /// Longest link that is read: browsers hold far less.
 const MAX_LINK_BYTES: usize = 1 << 20;
 
-/// Largest content that is unpacked: a document of the largest size and a little.
+/// Largest content that is unpacked: the largest document, plus room for the other fields.
 const MAX_CONTENT_BYTES: usize = MAX_DOCUMENT_BYTES + 4_096;
 
 /// Longest note, in characters: two sentences that can be read at a glance.
 pub const MAX_NOTE: usize = 280;
 
-/// How hard the packer tries, from 0 to 10.
+/// The compression level, from 0 to 10.
 const COMPRESSION: u8 = 9;
 
 /// A run to share.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Link {
-    /// The scenario, with what was done by hand.
+    /// The scenario, including interactive steps.
     pub scenario: Scenario,
     /// The engine that ran it.
     pub engine: String,
-    /// Where the person looks.
+    /// The cursor's time.
     pub cursor: Time,
     /// The number of records before the cursor, to distinguish records with the same time.
     pub position: Option<u64>,
@@ -47,28 +47,28 @@ pub struct Link {
     pub note: String,
     /// The page's layout, in a format that the page defines.
     pub layout: String,
-    /// Which branch of the timeline.
+    /// The branch of the timeline.
     pub branch: u32,
-    /// The digest that the run has at its end on that engine, where it was run.
+    /// The run's final digest on that engine, if known.
     pub digest: Option<Digest>,
 }
 
 /// A link that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
-    /// Not a link of ours.
+    /// The text is not a share link.
     #[error("this is not a run: a link begins with {PREFIX}")]
     NotALink,
     /// A newer or unknown version.
     #[error("this link is of version {0}, and this build reads version 1: open it with a newer build")]
     Version(String),
-    /// Too long.
+    /// The link is too long.
     #[error("this link is longer than {MAX_LINK_BYTES} bytes")]
     TooLong,
-    /// Damaged on the way.
+    /// The link is damaged or truncated.
     #[error("this link is damaged or incomplete: copy the whole of it")]
     Damaged,
-    /// The document in it is wrong.
+    /// The link's scenario is invalid.
     #[error("the scenario in this link cannot run: {0}")]
     Scenario(#[from] ScenarioError),
 }
@@ -82,16 +82,16 @@ struct Packed {
     layout: String,
     branch: u32,
     digest: Option<u64>,
-    /// Tells a link that was cut or changed from a whole one.
+    /// A checksum that detects a truncated or changed link.
     check: u64,
 }
 
-/// What links have said since a cursor has a position. It follows [`Packed`], where it says anything.
+/// The optional second part of a link. It follows [`Packed`], unless it is empty.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 struct Extension {
     position: Option<u64>,
     note: String,
-    /// Of the fields above, and of the first part.
+    /// A checksum of the fields above and of the first part.
     check: u64,
 }
 
@@ -104,7 +104,7 @@ impl Extension {
     }
 }
 
-/// A note without what is no text, cut at [`MAX_NOTE`] characters.
+/// Strips control characters except line feeds, and cuts at [`MAX_NOTE`] characters.
 fn note(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control() || *letter == '\n').take(MAX_NOTE).collect()
 }
@@ -167,7 +167,7 @@ pub fn encode(link: &Link) -> String {
 /// Reads a link, ignoring everything before its `#`.
 ///
 /// # Errors
-/// One line that says what is wrong and what helps.
+/// One line with the problem and its fix.
 pub fn decode(text: &str) -> Result<Link, LinkError> {
     let text = text.trim();
     if text.len() > MAX_LINK_BYTES {

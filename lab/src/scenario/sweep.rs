@@ -1,6 +1,6 @@
-//! What does a sweep over seeds ask of a protocol?
+//! A protocol's interface for sweeps over seeds.
 //!
-//! Each protocol answers in its `explore.rs`: settings that make rare paths common, the counters that a sweep must raise,
+//! Each protocol's `explore.rs` supplies settings that make rare paths common, the counters that a sweep must raise,
 //! and the faults that expose a missing rule.
 
 use quorumscope_core::protocols::raft;
@@ -106,7 +106,7 @@ macro_rules! dispatch {
 quorumscope_core::with_protocols!(dispatch);
 
 impl Profile {
-    /// The counters that a sweep of such runs must raise. If one stays at zero, the sweep has not tested what it claims.
+    /// The counters that a sweep with this profile must raise. A counter at zero shows an untested path.
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
         let own = Settings::default().sweep(protocol).covers();
@@ -119,7 +119,7 @@ impl Profile {
         counters
     }
 
-    /// The settings of such a run.
+    /// The protocol settings for this profile.
     pub(crate) fn settings(self) -> Settings {
         let mut settings = Settings::default();
         settings.for_each(|settings| settings.tune(self));

@@ -3,7 +3,7 @@ use quorumscope_core::types::Span;
 
 use super::*;
 
-/// Everything that a document can say.
+/// A document that uses every feature of the format.
 pub(super) const FULL: &str = r#"
 name = "A cut-off leader \"cannot\" commit"
 about = "Everything that a document can say."

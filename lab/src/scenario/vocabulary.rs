@@ -1,4 +1,4 @@
-//! Which names may a scenario use with a protocol?
+//! The names that a scenario may use with each protocol.
 //!
 //! Roles, properties, counters and message kinds depend on the protocol. An expectation with another protocol's names
 //! would be vacuous or could never hold. An error lists the valid names. Roles have their customary names in each
@@ -49,7 +49,7 @@ pub(super) fn trick(protocol: ProtocolName, word: &str) -> Result<(), String> {
     find(protocol, "trick", word, |protocol| Trick::of(protocol).map(Trick::name).collect()).map(drop)
 }
 
-/// The protocol of this name, or one line that says which there are.
+/// The protocol with this name. The error suggests valid names.
 pub fn protocol(word: &str) -> Result<ProtocolName, String> {
     let known = ProtocolName::ALL.map(ProtocolName::name);
     match ProtocolName::named(word) {
@@ -58,15 +58,15 @@ pub fn protocol(word: &str) -> Result<ProtocolName, String> {
     }
 }
 
-/// The rule of this name, or one line that names the nearest.
+/// The rule with this name. The error suggests the nearest name.
 pub fn rule(word: &str) -> Result<Rule, String> {
     Rule::named(word).ok_or_else(|| unknown("rule", word, Rule::ALL.map(Rule::name)))
 }
 
-/// The property of this name, or one line that says which there are.
+/// The protocol's property with this name.
 ///
 /// # Errors
-/// It names the nearest one, or lists all.
+/// Names the nearest property, or lists all.
 pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     let its = || properties_of(protocol);
     match properties::named(word) {
@@ -92,14 +92,14 @@ fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterato
     format!("{} has no {what} \"{word}\"; it has: {}", protocol.name(), its.join(", "))
 }
 
-/// Whether a run of this protocol is judged by a property: those of its own, what is judged at the end of every run, and
-/// what the world holds all nodes to.
+/// Whether a property applies to this protocol: its own properties, those judged at the end of every run, and the
+/// simulator's contracts.
 fn has_property(protocol: ProtocolName, name: &str) -> bool {
     let is_of_one = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
     property::of(protocol).contains(&name) || !is_of_one
 }
 
-/// The counters of all protocols whose nodes may lie.
+/// The counters that all Byzantine protocols share.
 const BYZANTINE_COUNTERS: &[&str] = &[
     "evidence found",
     "evidence heard",
@@ -140,7 +140,7 @@ mod tests {
     use crate::scenario::{Run, is_kind};
     use crate::view::Content;
 
-    /// What rises in a run is counted there, so no counter is missing from a protocol that has it.
+    /// A protocol must list every counter that its runs raise.
     #[test]
     fn no_run_raises_a_counter_that_its_protocol_is_said_not_to_have() {
         for protocol in ProtocolName::ALL {
@@ -155,7 +155,7 @@ mod tests {
         }
     }
 
-    /// A message of a run that no kind of its protocol means could be neither held nor waited for.
+    /// A scenario could neither hold nor wait for a message that matches none of its protocol's kinds.
     #[test]
     fn every_message_of_a_run_is_of_a_kind_that_its_protocol_has() {
         for protocol in ProtocolName::ALL {
@@ -203,7 +203,7 @@ mod tests {
         counter(protocol, word).is_ok()
     }
 
-    /// A counter that a name in [`has_counter`] no longer means would count as one of every protocol.
+    /// If a name in [`has_counter`] went stale, its counter would count as common to all protocols.
     #[test]
     fn each_protocol_has_counters_that_another_lacks() {
         let count = |protocol| Coverage::NAMES.iter().filter(|name| has_counter(protocol, name)).count();

@@ -18,7 +18,7 @@ fn ended(scenario: &Scenario) -> Run {
     run
 }
 
-/// Each follows what the one before brings about, and none knows a time.
+/// A chain of steps in which each waits for an effect of the previous one.
 const CHAIN: &str = r#"
 [protocol-config]
 election_timeout = ["10s", "20s"]
@@ -70,7 +70,7 @@ fn steps_follow_each_other_without_a_time() {
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
 }
 
-/// The instant at which a step takes place is part of the run, however it is looked at.
+/// A waiting step runs at the same instant, however the caller advances the run.
 #[test]
 fn neither_small_steps_nor_a_fork_move_a_step_that_waits() {
     let scenario = read(CHAIN);
@@ -85,7 +85,7 @@ fn neither_small_steps_nor_a_fork_move_a_step_that_waits() {
     assert_eq!(slowly.simulation().digest(), whole);
 }
 
-/// What is done by hand between a step and the one that waits for it stands in the list, and waits for nobody.
+/// An interactive command between a step and its waiting successor joins the list, and does not wait itself.
 #[test]
 fn a_command_by_hand_comes_between_steps_that_wait_and_the_run_can_be_repeated() {
     let scenario = read(CHAIN);

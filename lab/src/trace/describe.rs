@@ -1,8 +1,8 @@
-//! What does an event mean?
+//! Descriptions of protocol events.
 //!
-//! Each protocol answers in one function, `protocols::NAME::describe::describe`, with one arm for each event. The arm
-//! fills a [`Description`]: sentence, line, principle, section, rules, and the facts that logic needs. Logic reads the
-//! facts and never the text. Read `present` for all else that a protocol supplies.
+//! Each protocol has one function, `protocols::NAME::describe::describe`, with one arm for each event. The arm fills a
+//! [`Description`]: sentence, line, principle, section, rules, and the facts that logic needs. Logic reads the facts
+//! and never the text. Read `present` for all else that a protocol supplies.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
@@ -19,7 +19,7 @@ use super::why::Explanation;
 use crate::protocols::{self, hybrid, replica};
 use crate::text::{Value, Values, fill_texts};
 
-/// What a rule is for, in a sentence, and the section of the paper that states it. Either may be empty.
+/// A rule's purpose in one sentence, and the section of the paper that states it. Either may be empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Basis(pub(crate) &'static str, pub(crate) &'static str);
 
@@ -37,7 +37,7 @@ pub(crate) enum RoleCause {
 pub(crate) enum Succession {
     /// The node heard from its leader.
     HeardLeader,
-    /// The leader stepped down. The template says why, and calls it `{before}`.
+    /// The leader stepped down. The template says why, and names that leader `{before}`.
     SteppedDown(&'static str),
     /// The leader told the node to campaign.
     HandedOver,
@@ -51,11 +51,11 @@ pub(crate) enum Succession {
     TurnOf(NodeId),
 }
 
-/// What an event proves about commits that rest on certificates. A template answers "why is it committed?" with the
-/// event's values, `{entry}`, and the quorum as `{needed}` of `{of}`.
+/// An event's evidence for a commit by certificate. A template explains the commit with the event's values, `{entry}`,
+/// and the quorum as `{needed}` of `{of}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// This batch became so many entries, up to `last`.
+    /// This batch produced `entries` log entries, up to `last`.
     Executed { sequence: Sequence, entries: u64, last: LogIndex },
     /// This batch is committed.
     Batch(Sequence, &'static str),
@@ -65,7 +65,7 @@ pub(crate) enum Proof {
     EntriesThrough(LogIndex, &'static str),
 }
 
-/// Everything that any surface says about one record. Templates always have the place `{node}`.
+/// The texts and facts of one record. Every template can use the placeholder `{node}`.
 #[derive(Default)]
 pub(crate) struct Description {
     /// The node that made the record.
@@ -114,7 +114,7 @@ impl Description {
         self
     }
 
-    /// Fills a place with a template of its own, from the values named so far.
+    /// Fills a placeholder with a nested template, from the values named so far.
     pub(crate) fn clause(&mut self, place: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
             self.values.push((place, self.fill(template)));
@@ -122,12 +122,12 @@ impl Description {
         self
     }
 
-    /// The clause for the place `{reason}`.
+    /// Sets the clause for the placeholder `{reason}`.
     pub(crate) fn reason(&mut self, template: &str) -> &mut Self {
         self.clause("reason", template)
     }
 
-    /// The sentence. It states only what the record holds: with a rule off, that may contradict the principle.
+    /// Sets the sentence. It states only the record's facts, which may contradict the principle if a rule is off.
     pub(crate) fn says(&mut self, template: &'static str) -> &mut Self {
         self.sentence = template;
         self
@@ -191,7 +191,7 @@ impl Description {
         self
     }
 
-    /// The node recovered what this protocol keeps across a restart.
+    /// The node recovered this protocol's persistent state.
     pub(crate) fn recovers(&mut self, protocol: &Presentation) -> &mut Self {
         self.because(protocol.durable.0).by(protocol.durable.1).role(RoleCause::Recovery)
     }
@@ -230,8 +230,8 @@ impl Description {
         self
     }
 
-    /// Turns this into the description of an inner protocol's event: its texts become `{sentence}` and `{line}` of new
-    /// templates, and it says nothing about the outer protocol's roles and phases.
+    /// Marks this as an inner protocol's event: its texts become `{sentence}` and `{line}` of new templates, and it
+    /// says nothing about the outer protocol's roles and phases.
     pub(crate) fn nest(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
         if let Some((weight, inner)) = self.line {
             self.clause("line", inner).line = Some((weight, line));

@@ -21,31 +21,31 @@ pub const OLDEST_VERSION: u32 = 1;
 /// Longest line that is read, in bytes: a record holds at most a node's whole log.
 pub const MAX_LINE_BYTES: usize = 64 << 20;
 
-/// Longest part of a reason that is shown, in characters: a broken line must not fill the screen.
+/// Longest reason shown, in characters: a broken line must not fill the screen.
 const MAX_REASON: usize = 160;
 
 /// The first line of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
-    /// The version of the format; its name also tells what the file is.
+    /// The format's version. The field's name identifies the file type.
     pub quorumscope_trace: u32,
     /// The version of the engine that ran.
     pub engine: String,
-    /// `raft`.
+    /// The protocol: `raft`.
     pub protocol: String,
-    /// Scenario or cluster, as people call it.
+    /// The name of the scenario or cluster.
     pub name: String,
-    /// The scenario (TOML), where there was one: it replays the run.
+    /// The scenario (TOML) that replays the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,
     /// The digest of the whole run.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "hexadecimal")]
     pub digest: Option<Digest>,
-    /// How many records follow; absent where the file was written while recording.
+    /// The number of records; absent if the file was written while recording.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<u64>,
-    /// The digest of their lines; absent where the file was written while recording.
+    /// The digest of the records' lines; absent if the file was written while recording.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "hexadecimal")]
     pub records_digest: Option<Digest>,
 }
@@ -101,7 +101,7 @@ pub fn record_line(record: &Record) -> String {
     serde_json::to_string(record).expect("records hold no maps and no floats, and always encode")
 }
 
-/// A whole file of these records: `header` is completed with their count and digest.
+/// Encodes a whole file, and adds the records' count and digest to `header`.
 #[must_use]
 pub fn write(mut header: Header, records: &[Record]) -> String {
     let lines: Vec<String> = records.iter().map(record_line).collect();
@@ -125,92 +125,92 @@ fn chain_line(digest: &mut Chain, line: &str) {
     digest.write(line.as_bytes());
 }
 
-/// What is wrong with a file, and where.
+/// An error in a trace file, with its line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
 pub struct FileError {
     /// The line, counted from 1.
     pub line: u64,
-    /// What is wrong with it.
+    /// The problem with that line.
     pub problem: Problem,
 }
 
-/// What is wrong with a line.
+/// A problem with a line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// It is empty.
+    /// The line is empty.
     #[error("the line is empty; a trace holds one record a line")]
     Empty,
-    /// It is longer than any record.
+    /// The line is longer than any record.
     #[error("the line has {0} bytes, more than the {MAX_LINE_BYTES} that a record may have")]
     TooLong(usize),
-    /// The first line is something else.
+    /// The first line is not a header.
     #[error("not the header of a trace: {0}; a trace begins with {{\"quorumscope_trace\":{VERSION},…}}")]
     NotAHeader(String),
-    /// Another version wrote it.
+    /// The format's version is not supported.
     #[error(
         "the trace has version {0}, this program reads {OLDEST_VERSION} to {VERSION}; use the program that wrote it"
     )]
     Version(u64),
-    /// It holds no record.
+    /// The line is not a record.
     #[error("not a record: {0}")]
     NotARecord(String),
-    /// An id does not rise.
+    /// An id does not increase.
     #[error("record {id} comes after record {after} of the same origin; ids must rise")]
     IdDoesNotRise {
         /// The id.
         id: RecordId,
-        /// The one before.
+        /// The previous id.
         after: RecordId,
     },
     /// Time runs backward.
     #[error("record {id} is at {at} µs, before the {before} µs of the record before it; time must not run backward")]
     TimeRunsBackward {
-        /// Which record.
+        /// The record.
         id: RecordId,
         /// Its time.
         at: Time,
-        /// The time before.
+        /// The previous record's time.
         before: Time,
     },
     /// A cause is not an earlier record.
     #[error("record {id} names {cause} as its cause, and no record before it has that id")]
     NoSuchCause {
-        /// Which record.
+        /// The record.
         id: RecordId,
-        /// What it names.
+        /// The missing cause.
         cause: RecordId,
     },
     /// A message is not an earlier record.
     #[error("record {id} is about message {message}, and no record before it has that id")]
     NoSuchMessage {
-        /// Which record.
+        /// The record.
         id: RecordId,
-        /// What it names.
+        /// The missing message.
         message: RecordId,
     },
-    /// The file ends early, or goes on.
+    /// The count does not match the header.
     #[error("the header promises {promised} records, and the file holds {found}; it was cut off or changed")]
     Count {
-        /// By the header.
+        /// The count in the header.
         promised: u64,
-        /// In the file.
+        /// The count in the file.
         found: u64,
     },
-    /// Some line is not what was written.
+    /// The digest does not match the header.
     #[error("the header promises records with the digest {promised}, and these have {found}; a line was changed")]
     Changed {
-        /// By the header.
+        /// The digest in the header.
         promised: Digest,
-        /// Of the lines.
+        /// The digest of the lines.
         found: Digest,
     },
-    /// There is nothing at all.
+    /// The file is empty.
     #[error("the file is empty; a trace begins with a header")]
     NoHeader,
 }
 
-/// What a checked file holds.
+/// The summary of a validated file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Its header.
@@ -219,16 +219,16 @@ pub struct Summary {
     pub records: u64,
     /// The digest of their lines.
     pub records_digest: Digest,
-    /// Whether the header knew count and digest, and both are right.
+    /// Whether the header has a count and a digest, and both match.
     pub sealed: bool,
     /// How many `Gap` records it holds: causes may be missing in such a file.
     pub gaps: u64,
 }
 
-/// What is remembered of one origin.
+/// The reader's state for one origin.
 #[derive(Clone, Debug, Default)]
 struct OriginState {
-    /// Ids so far, rising: 8 bytes a record.
+    /// The ids so far, ascending: 8 bytes per record.
     sequences: Vec<u64>,
     at: Time,
 }
@@ -260,7 +260,7 @@ impl Reader {
     /// Takes the next line, with or without its line feed. The first is the header and gives no record.
     ///
     /// # Errors
-    /// What is wrong with the line; the reader stays as it was before it, but for the count of lines.
+    /// The problem with the line. Only the reader's line count changes.
     pub fn line(&mut self, line: &str) -> Result<Option<Record>, FileError> {
         self.line += 1;
         self.take(line.trim_end_matches(['\n', '\r'])).map_err(|problem| FileError { line: self.line, problem })
@@ -317,7 +317,7 @@ impl Reader {
     /// Ends the file.
     ///
     /// # Errors
-    /// The header is missing, or its count or digest is not that of the records.
+    /// The header is missing, or its count or digest does not match the records.
     pub fn finish(self) -> Result<Summary, FileError> {
         let at_end = |problem| FileError { line: self.line.max(1), problem };
         let Some(header) = self.header else { return Err(at_end(Problem::NoHeader)) };
@@ -336,7 +336,7 @@ impl Reader {
 /// Reads and checks a whole file.
 ///
 /// # Errors
-/// The first thing that is wrong, with its line.
+/// The first problem, with its line.
 pub fn read(text: &str) -> Result<(Summary, Vec<Record>), FileError> {
     let mut reader = Reader::new();
     let mut records = Vec::new();
@@ -373,7 +373,7 @@ fn message_of(body: &Body) -> Option<RecordId> {
     }
 }
 
-/// A parser's complaint on one short line: the parser counts lines within ours, where there is one only.
+/// A parser error as one short line. It omits the parser's line number, because the parser sees only one line.
 fn reason(error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "it ends in the middle: the file was cut off here".into();

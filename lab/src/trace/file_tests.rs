@@ -1,4 +1,4 @@
-//! What a trace file keeps, and how a broken one is refused.
+//! Tests that trace files round-trip and that broken ones are refused.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! How does a record change what a person sees?
+//! The fold that applies records to a view.
 //!
 //! The fold accepts any stream, because a file may be damaged and a live source may lose records. A record about
 //! something unknown changes nothing, and memory stays bounded. Read `timeline` next.
@@ -21,14 +21,14 @@ use crate::view::{
     WaitingMessage,
 };
 
-/// How many nodes, clients and messages a view takes in: a stream that names more of them is not ours.
+/// The most nodes, clients and messages that a view holds. No valid stream names more.
 const MAX_NAMED: usize = 65_536;
 
-/// How many cut links a view takes in: all directed links of 256 nodes.
+/// The most cut links that a view holds: all directed links of 256 nodes.
 const MAX_CUT: usize = 65_536;
 
 impl View {
-    /// Takes one record in.
+    /// Applies one record.
     pub fn fold(&mut self, record: &Record) {
         self.at = record.at;
         self.last = Some(record.id);
@@ -95,7 +95,7 @@ impl View {
             }
             Body::Gap { missing } => {
                 self.gaps = self.gaps.saturating_add(missing.unwrap_or(1).max(1));
-                // What became of them may be among what is missing: none may stay on its way for ever.
+                // The gap may hide deliveries and drops, and no message may stay in flight for ever.
                 self.messages.clear();
             }
             Body::Ended => self.ended = true,
@@ -129,7 +129,7 @@ impl View {
         }
     }
 
-    /// Takes in the verdicts that an honest node tells of: of each node the first.
+    /// Records the convictions that an honest node reports: the first for each culprit.
     fn convict(&mut self, record: &Record) {
         let status = if let Body::Status(status) = &record.body {
             status
@@ -148,12 +148,12 @@ impl View {
         }
     }
 
-    /// A client's operation, where it is still seen.
+    /// A client's operation, if the view still holds it.
     fn operation(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
         self.clients.get_mut(&client)?.operations.iter_mut().rfind(|seen| seen.number == number)
     }
 
-    /// A client's message or an answer leaves with the record that names it.
+    /// Puts a client's request or an answer in flight, under the id of its record.
     fn send(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
         if self.messages.len() < MAX_NAMED {
             let departed = record.at;
@@ -162,7 +162,7 @@ impl View {
         }
     }
 
-    /// The copies of a message that are on their way, by their numbers.
+    /// The copies of a message that are in flight, with their numbers.
     pub(super) fn copies(&self, message: RecordId) -> impl Iterator<Item = (u32, &MessageView)> {
         let (Ok(first) | Err(first)) = self.messages.find_index(&(message, 0));
         (first..)
@@ -274,7 +274,7 @@ impl NodeView {
 
     fn complete_writes(&mut self, through: Ticket) {
         while let Some(write) = self.writing.pop_front_if(|write| write.ticket <= through) {
-            // A write that leaves a gap was not taken in when it began.
+            // A write that leaves a gap was already rejected when it began.
             let _ = change_log(&mut self.stored_base, &mut self.stored, &write);
             if let Some(snapshot) = &write.snapshot {
                 self.stored_snapshot = Some(snapshot.meta.clone());
@@ -332,7 +332,7 @@ impl NodeView {
     }
 }
 
-/// A write's hard state, where it has one, goes on from what was there.
+/// Merges a write's hard state, if any, into the existing one.
 fn absorb(hard: &mut Option<AnyHard>, later: Option<AnyHard>) {
     let Some(later) = later else { return };
     match hard {

@@ -11,10 +11,10 @@ use quorumscope_core::types::{NodeId, Span};
 use crate::text::text;
 use crate::view::{Liveness, NodeView, View};
 
-/// A disk that has made nothing durable for so long, while writes wait, is said to hang.
+/// A disk counts as hung if it completes none of its pending writes for this long.
 const HANGS_AFTER: Span = Span::from_secs(1);
 
-/// What keeps a node out of a quorum.
+/// Why a node cannot join a quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
     Down,
@@ -84,7 +84,7 @@ impl View {
         Some(text)
     }
 
-    /// What keeps a voter's vote from counting `with` another one.
+    /// Why `voter` cannot join a quorum around the node `with`.
     fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<Obstacle> {
         let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else {
             return Some(Obstacle::Down);
@@ -107,7 +107,7 @@ impl View {
         }
     }
 
-    /// Whether a node's promises do not leave, because its disk does not answer.
+    /// Whether a node's disk hangs, which holds back its promises.
     fn disk_hangs(&self, node: &NodeView) -> bool {
         node.writing_since.is_some_and(|since| self.at.0.saturating_sub(since.0) > HANGS_AFTER.0)
     }
@@ -118,7 +118,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
     use quorumscope_core::types::Time;
 
-    /// What is lacking at the end of a second run of three nodes, with these steps.
+    /// Runs a cluster with these steps, and explains a missing quorum at the end.
     fn lacks(protocol: &str, nodes: u32, steps: &str) -> Option<String> {
         let toml =
             format!("name = \"lacks\"\nprotocol = \"{protocol}\"\nnodes = {nodes}\nseed = 1\nuntil = \"9s\"\n{steps}");

@@ -1,4 +1,4 @@
-//! Who sent what to whom in a span of time, and what did nodes do meanwhile?
+//! The messages and node states within a span of time.
 //!
 //! This is the data of a space-time diagram (Lamport, "Time, Clocks, and the Ordering of Events", 1978): one lane per
 //! node, one line per message. It comes from folding the span's records, so the diagram and the view agree on which
@@ -22,35 +22,35 @@ pub(crate) use phases::{Step, Track};
 /// The most messages in one span. A reader could not tell more lines apart.
 const MOST_FLIGHTS: usize = 1_500;
 
-/// What happened in a span of time.
+/// The contents of a space-time diagram.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Lanes {
-    /// Messages, in the order in which they left.
+    /// Messages, in order of departure.
     pub flights: Vec<Flight>,
-    /// What nodes did, in order of time.
+    /// The nodes' states, in order of time.
     pub stretches: Vec<Stretch>,
-    /// Where nodes learned that an entry is committed.
+    /// When each node learned of a commit.
     pub learned: Vec<(NodeId, LogIndex, Time)>,
-    /// How the protocol went on, step by step.
+    /// The protocol's rounds, with their phases.
     pub rounds: Vec<Round>,
-    /// Messages that are left out, as there are too many.
+    /// The number of messages omitted because there are too many.
     pub left_out: u64,
 }
 
 /// One copy of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Flight {
-    /// Its name: the record that sent it, and the copy.
+    /// Its key: the record that sent it, and the copy's number.
     pub key: (RecordId, u32),
-    /// From.
+    /// The sender.
     pub from: Endpoint,
-    /// To.
+    /// The receiver.
     pub to: Endpoint,
     /// When it left.
     pub departed: Time,
     /// Its outcome.
     pub end: End,
-    /// How it looks.
+    /// Its display data.
     pub face: MessageFace,
 }
 
@@ -61,24 +61,24 @@ pub enum End {
     Arrived(Time),
     /// It was lost.
     Lost(Time, DropReason),
-    /// It is on its way at the end of the span; when it is to arrive, where that is known.
+    /// It is in flight at the end of the span, with its arrival time if known.
     OnItsWay(Option<Time>),
 }
 
-/// What a node did for a while.
+/// An interval of one node's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
-    /// Which node.
+    /// The node.
     pub node: NodeId,
-    /// Since.
+    /// The start.
     pub from: Time,
-    /// Until; `None` at the end of the span.
+    /// The end; `None` if it lasts to the end of the span.
     pub to: Option<Time>,
-    /// What it was like.
+    /// The node's state.
     pub state: State,
 }
 
-/// What a lane tells of its node.
+/// A node's state, as its lane shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct State {
     /// Whether it reacts.
@@ -104,7 +104,7 @@ struct Span {
     flying: LiteMap<(RecordId, u32), usize>,
 }
 
-/// What a record says of a message on its way.
+/// A record's effect on a message in flight.
 enum Travel {
     Leaves(RecordId),
     Ends(RecordId, End),
@@ -122,14 +122,14 @@ fn travel(record: &Record) -> Travel {
 }
 
 impl Timeline {
-    /// What happened from one time to another, as far as it is known.
+    /// The lanes between two times, from the records that the timeline holds.
     pub fn lanes(&mut self, from: Time, to: Time) -> Lanes {
         let (first, last) = (self.position_at(Time(from.0.saturating_sub(1))), self.position_at(to));
         let mut span = Span::begin(self.view_at(first).clone(), from);
         for record in (first..last).filter_map(|position| self.record(position)) {
             span.see(record);
         }
-        // A step that began before the span is a step of it still.
+        // A phase that began before the span still belongs to it.
         let earlier = self.position_at(Time(from.0.saturating_sub(to.0.saturating_sub(from.0))));
         let liars = |node: NodeId| span.view.nodes.get(&node).is_some_and(|node| node.lies);
         let records = (earlier..last).filter_map(|position| self.record(position));
@@ -168,7 +168,7 @@ impl Span {
         self.look_at_nodes(record.node, before, at);
     }
 
-    /// A copy leaves, or it is known only now when it arrives.
+    /// Adds a copy that departs, or updates one whose arrival time is now known.
     fn take_off(&mut self, key: (RecordId, u32)) {
         let Some(message) = self.view.messages.get(&key) else { return };
         let end = End::OnItsWay(message.arrives);
@@ -193,7 +193,7 @@ impl Span {
         }
     }
 
-    /// The network drops some messages as they leave, as at a cut link. The view never has those in flight.
+    /// The network drops some messages on departure, such as on a cut link. The view never has those in flight.
     fn lose_at_once(&mut self, message: RecordId, departed: Time, end: End) {
         let sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
         let (Some((from, sent)), End::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else { return };

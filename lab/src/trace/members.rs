@@ -14,10 +14,10 @@ use crate::check::property;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, NodeView, View};
 
-/// What a node is to a configuration.
+/// A node's part in a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Part {
-    /// It votes; while joint, in both halves.
+    /// It votes, in both halves if the configuration is joint.
     #[default]
     Voter,
     /// It votes in the incoming half alone.
@@ -26,15 +26,15 @@ pub enum Part {
     Leaving,
     /// It gets the log and has no vote yet.
     Learner,
-    /// It gets what is committed and never a vote.
+    /// It gets committed entries and never votes.
     Observer,
-    /// It gets what is committed of the ranges that it subscribes to.
+    /// It gets the committed entries of the ranges that it subscribes to.
     Edge,
     /// It does not belong to the cluster.
     Spare,
-    /// Where voters change by epochs: it has no vote yet, and may get one.
+    /// With epochs: it has no vote yet, and may get one.
     StandsBy,
-    /// Where voters change by epochs: it had a vote, and has none any more.
+    /// With epochs: it is a former voter.
     Retired,
 }
 
@@ -64,13 +64,13 @@ impl Part {
 }
 
 impl View {
-    /// Which protocol runs; Raft where the stream does not say.
+    /// The protocol that runs; Raft if the stream names none.
     #[must_use]
     pub fn runs(&self) -> ProtocolName {
         ProtocolName::named(&self.protocol).unwrap_or(ProtocolName::Raft)
     }
 
-    /// How a node is drawn and what it is called.
+    /// A node's look and label.
     #[must_use]
     pub fn role_face(&self, node: &NodeView) -> RoleFace {
         let role = node.status.role;
@@ -103,13 +103,13 @@ impl View {
         property::of(self.runs())
     }
 
-    /// How members change here.
+    /// How members change in this run.
     #[must_use]
     pub fn changing(&self) -> Changing {
         if self.runs().has_epochs() { Changing::ByEpochs } else { Changing::ByLog }
     }
 
-    /// The epoch that a term belongs to: each link of the past names the last term before it.
+    /// The epoch of a term. Each epoch certificate names the last term of the epoch that it ends.
     #[must_use]
     pub fn epoch_of(&self, term: Term) -> u64 {
         let honest = self.nodes.values().filter(|node| !node.lies);
@@ -117,13 +117,13 @@ impl View {
         links.iter().filter(|link| link.checkpoint.term.instance() < term.instance()).count() as u64
     }
 
-    /// What a node is to the cluster.
+    /// A node's part in the cluster.
     #[must_use]
     pub fn part(&self, id: NodeId) -> Part {
         self.part_among(id, &self.members())
     }
 
-    /// The same, where the members are found already.
+    /// Like `part`, with a given configuration.
     #[must_use]
     pub fn part_among(&self, id: NodeId, members: &Membership) -> Part {
         let part = Part::of(id, members);
@@ -137,7 +137,7 @@ impl View {
         }
     }
 
-    /// Whether nodes may lie: then they sign, and quorums count on honest ones.
+    /// Whether nodes may lie, which needs signatures and Byzantine quorums.
     #[must_use]
     pub fn may_lie(&self) -> bool {
         self.runs().signs()
@@ -154,7 +154,7 @@ impl View {
         runs && node.status.role == Role::Leader && !self.is_over(node.status.term)
     }
 
-    /// Whether too many voters have gone on from a view for a quorum to be left in it.
+    /// Whether so many voters have left a view that no quorum remains in it.
     fn is_over(&self, term: Term) -> bool {
         if !self.may_lie() {
             return false;
@@ -173,7 +173,7 @@ impl View {
         leaders.max_by_key(|(_, node)| node.status.term).map(|(id, _)| *id)
     }
 
-    /// The configuration that acts at a node.
+    /// The configuration that a node uses.
     #[must_use]
     pub fn members_at(&self, node: &NodeView) -> Membership {
         (self.presentation().members_at)(self, node)
@@ -187,7 +187,7 @@ impl View {
             .next()
             .or_else(|| node.snapshot.as_ref().map(|snapshot| snapshot.membership.clone()))
             .unwrap_or_else(|| match self.voters.as_slice() {
-                // A stream that does not say so is of a cluster in which all nodes vote.
+                // If the stream names no voters, all nodes vote.
                 [] => Membership { voters: self.nodes.keys().copied().collect(), ..Membership::default() },
                 voters => Membership { voters: voters.to_vec(), ..Membership::default() },
             })

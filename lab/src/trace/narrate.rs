@@ -1,4 +1,4 @@
-//! Which short line does a record get in the list of events, and is it read aloud?
+//! Short lines for the list of events.
 //!
 //! Most records have no line: the stage already shows a message that arrives. A line is either a headline (read by an
 //! ARIA live region) or a detail (listed only). `why` has full sentences with rules.
@@ -27,7 +27,7 @@ pub struct Line {
     pub weight: Weight,
 }
 
-/// The line of `record`; `None` for what is only drawn. `lookup` finds the sending of messages.
+/// The line of `record`; `None` if it is only drawn. `lookup` finds the record that sent a message.
 #[must_use]
 pub fn line<'a>(
     record: &Record,

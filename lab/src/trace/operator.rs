@@ -1,10 +1,10 @@
-//! How did nodes answer an operator?
+//! The nodes' answers to an operator.
 
 use quorumscope_core::record::{Body, Record};
 
 use super::describe::Description;
 
-/// What a record tells an operator.
+/// An answer to an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The node accepted a reconfiguration.
@@ -27,7 +27,7 @@ pub enum Answer {
     TransferRefused,
     /// The target of the transfer leads.
     HandedOver,
-    /// Another node than the target leads.
+    /// A node other than the target leads.
     NotHandedOver,
     /// The node started with a new disk and needs an operator.
     NewDisk,

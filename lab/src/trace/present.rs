@@ -1,7 +1,7 @@
-//! What does a protocol supply so that every surface can show it?
+//! A protocol's display interface.
 //!
-//! Three modules in its folder: `describe` for events, `messages` for messages, and `present` with its
-//! [`Presentation`]. The registry generates the dispatch, so no other code names the protocol.
+//! A protocol's folder has three modules for this: `describe` for events, `messages` for messages, and `present` with
+//! its [`Presentation`]. The registry generates the dispatch, so no other code names the protocol.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{AnyMessage, Record, Role};
@@ -16,20 +16,20 @@ use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
 
-/// Draws a board with at most so many columns.
+/// Draws a board with at most the given number of columns.
 type DrawBoard = fn(&View, usize) -> Board;
 
-/// A protocol's vocabulary, and its answers to the questions that the page asks.
+/// A protocol's vocabulary and display functions.
 pub struct Presentation {
-    /// Its name for people.
+    /// Its display name.
     pub title: &'static str,
-    /// What it calls the period of one leader: term, view, ballot.
+    /// Its name for one leader's period: term, view or ballot.
     pub era: &'static str,
     /// Where a client sends a request.
     pub requests_go: &'static str,
     /// Whether leaders change all the time, without any fault.
     pub rotates: bool,
-    /// What may delay a change of voters.
+    /// Why a change of voters may wait.
     pub change_waits: Option<&'static str>,
     /// Why no node leads, if the protocol has a reason of its own.
     pub leaderless: fn(&View) -> Option<&'static str>,
@@ -38,18 +38,18 @@ pub struct Presentation {
     pub(crate) role_words: fn(Role) -> &'static str,
     /// The name of a leader whose view is over.
     pub(crate) old_leader: &'static str,
-    /// What a candidate did: completes "n1 …".
+    /// A candidate's action: completes "n1 …".
     pub(crate) campaigned: &'static str,
     /// Its own kinds of messages, for the help sheet.
     pub(crate) kinds: &'static [&'static Look],
-    /// What its hard state holds: completes "n1 began to write …".
+    /// The contents of its hard state: completes "n1 began to write …".
     pub(crate) hard_state: &'static str,
-    /// What survives a restart, and the rules that ensure it.
+    /// The principle behind its persistent state, and the rules that enforce it.
     pub(crate) durable: (Basis, &'static [Rule]),
     /// The rules that silence a node with a new disk.
     pub(crate) new_disk: &'static [Rule],
     pub(crate) sections: Sections,
-    /// What a commit rests on.
+    /// The principle behind a commit.
     pub(crate) commit: Basis,
     /// Why an entry loses to another one at its index.
     pub(crate) conflict: Basis,
@@ -63,24 +63,24 @@ pub struct Presentation {
     pub(crate) members_at: fn(&View, &NodeView) -> Membership,
     /// Whether a voter (first) refuses a candidate (second) because of its log.
     pub(crate) refuses_log: fn(&NodeView, &NodeView) -> bool,
-    /// The proposals that a node has accepted, where proposals for one position may differ.
+    /// The proposals that a node has accepted, if proposals for one position can conflict.
     pub(crate) subjects: fn(&NodeView) -> Vec<Subject>,
     pub(crate) threat: fn(&NodeView) -> Option<ThreatFace>,
     /// The nodes that make an entry committed.
     pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> Support,
-    /// Why an entry is committed. The description has the places `{node}` and `{entry}`.
+    /// Explains why an entry is committed. The description has the placeholders `{node}` and `{entry}`.
     pub(crate) why_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
-    /// Why an entry of a log is not committed yet, with the same places.
+    /// Explains why an entry is not committed yet, with the same placeholders.
     pub(crate) why_uncommitted: fn(&View, LogIndex, Term, &mut Description),
     /// Among a voter's own records, the one that gave it its role.
     pub(crate) role_cause: for<'a> fn(Records<'_, 'a>, &NodeView) -> Option<&'a Record>,
-    /// How a node voted last.
+    /// Explains a node's latest vote.
     pub why_vote: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, NodeId) -> Option<Answer>,
     /// The heartbeat rounds of a node, if it leads.
     pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<Rounds>,
 }
 
-/// Where a protocol's paper treats what every run has.
+/// The paper's sections on topics that all protocols share.
 pub(crate) struct Sections {
     pub(crate) network: &'static str,
     pub(crate) clients: &'static str,
@@ -125,7 +125,7 @@ impl Presentation {
 }
 
 impl View {
-    /// How to show the protocol that runs.
+    /// The presentation of the protocol that runs.
     #[must_use]
     pub fn presentation(&self) -> &'static Presentation {
         self.runs().presentation()
@@ -135,7 +135,7 @@ impl View {
 macro_rules! dispatch {
     ($($variant:ident $module:ident,)+) => {
         impl ProtocolName {
-            /// How to show this protocol.
+            /// This protocol's presentation.
             #[must_use]
             pub fn presentation(self) -> &'static Presentation {
                 match self {
@@ -144,7 +144,7 @@ macro_rules! dispatch {
             }
         }
 
-        /// The face of a message between nodes.
+        /// The display data of a message between nodes.
         #[must_use]
         pub fn peer(message: &AnyMessage) -> MessageFace {
             match message {

@@ -1,4 +1,4 @@
-//! What does a record mean?
+//! Descriptions of records.
 //!
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
@@ -277,7 +277,7 @@ fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<Ticket>, out: &'a mu
     }
 }
 
-/// What a write holds.
+/// Lists the contents of a write.
 fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
     let compact = write.compact.filter(|compact| compact.index > LogIndex::ZERO);
     let parts = [
@@ -320,7 +320,7 @@ fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a str> 
     })
 }
 
-/// The nodes that the run began with: its first record names them.
+/// The run's initial nodes, from its first record.
 fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
     match lookup(RecordId { sequence: 1, ..record.id }).map(|first| &first.body) {
         Some(Body::Began(began)) => began.nodes.clone(),
@@ -328,9 +328,9 @@ fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
     }
 }
 
-/// What is cut, in a cluster of these nodes: the sides of a split by name, anything else link by link.
+/// Describes the cut links: a partition by its sides, any other cut link by link.
 fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
-    /// So many links are spelled out.
+    /// The most links that are listed.
     const LISTED: usize = 6;
     if cut.is_empty() {
         return "Network healed".into();
@@ -348,7 +348,7 @@ fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
     text!(template, count = cut.len(), links = listed.join(", "))
 }
 
-/// The groups of nodes between which nothing passes, where that is all that is cut between nodes; the smaller first.
+/// The sides of a partition, smallest first; `None` if the cuts between nodes are not exactly a partition.
 fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     let between = |link: &(Endpoint, Endpoint)| match *link {
         (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),

@@ -1,4 +1,4 @@
-//! Claims about words, chains and files of a whole run with faults.
+//! Tests of texts, causal chains and the trace file of a faulty run.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{file, narrate, why};
 use crate::protocols::ProtocolName;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
-/// Five nodes, one client, losses; the leader crashes, half is cut off, all is mended.
+/// Five nodes, one client and message loss. n1 crashes, the network splits, and both recover.
 fn a_run() -> Vec<Record> {
     let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
     let think = (Span::from_millis(5), Span::from_millis(50));

@@ -1,8 +1,8 @@
-//! Which messages and events does a person look for?
+//! Search for messages and events.
 //!
-//! A query is a few words, and a record that has all of them is found: a node or a client by its name (`n3`), a message
-//! by its kind or the paper's name (`heartbeat`, `requestvote`), an event by what its line says (`crashed`, `x = 1`).
-//! The search covers only sent messages and records that have a line.
+//! A query is a few words, and a record must match all of them: a node or a client by its name (`n3`), a message by its
+//! kind or its name in the paper (`heartbeat`, `requestvote`), an event by its line (`crashed`, `x = 1`). The search
+//! covers only sent messages and records that have a line.
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
@@ -10,7 +10,7 @@ use quorumscope_core::types::{ClientId, NodeId, RecordId};
 use super::{face, narrate};
 use crate::protocols::ProtocolName;
 
-/// What is looked for.
+/// A search query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
     ends: Vec<Endpoint>,
@@ -18,7 +18,7 @@ pub struct Query {
 }
 
 impl Query {
-    /// A query as it is typed; `None` where nothing is.
+    /// Parses a query; `None` if the text is blank.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut query = Self { ends: Vec::new(), words: Vec::new() };
@@ -57,14 +57,14 @@ impl Query {
     }
 }
 
-/// `n3` or `c1`.
+/// Parses `n3` or `c1`.
 fn end(word: &str) -> Option<Endpoint> {
     let number = |prefix: char| word.strip_prefix(prefix)?.parse::<u32>().ok();
     let node = number('n').map(|number| Endpoint::Node(NodeId(number)));
     node.or_else(|| number('c').map(|number| Endpoint::Client(ClientId(number.into()))))
 }
 
-/// Whom a record is about: where it was made, and the other end.
+/// The endpoints of a record: its own, and the other end if there is one.
 fn ends(record: &Record) -> [Option<Endpoint>; 2] {
     let here = record.node.map(Endpoint::Node);
     match &record.body {

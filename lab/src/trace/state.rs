@@ -13,7 +13,7 @@ use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::view::View;
 
-/// A longer history is not applied again for a look: it would take longer than a frame may.
+/// The longest log that is replayed for display. A longer one would take more than a frame.
 const LONGEST: LogIndex = LogIndex(5_000);
 
 /// A node's applied index and its state there, name by name; `None` if the state cannot be rebuilt. `earlier` finds
@@ -101,7 +101,7 @@ mod tests {
         let cart = [row("cart/1", "apple"), row("cart/2", "pear")];
         let whole = [cart.as_slice(), &[row("user", "bob")]].concat();
         assert_eq!(rows(edge, 2_900), [whole.clone(), whole.clone(), whole, cart.to_vec()]);
-        // It has begun anew with another part.
+        // The edge has started over with another range.
         assert_eq!(rows(edge, 6_900).last(), Some(&vec![row("user", "bob")]));
     }
 

@@ -1,12 +1,11 @@
 //! The timeline: seeking within a recorded run.
 //!
-//! A timeline holds records, and every so often a whole view (a keyframe): the
-//! view at any position is the keyframe before it with a few records folded.
-//! Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment goes, and what
-//! is left starts with a gap that says how much is missing.
+//! A timeline holds records, and at intervals a whole view (a keyframe). The view at any position is the previous
+//! keyframe with a few records folded. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is dropped, and the
+//! rest starts with a gap that counts the missing records.
 //!
-//! Positions count records from the start of what is held: the view at
-//! position `p` has the first `p` records folded. Read `why` next.
+//! Positions count from the oldest record held: the view at position `p` has the first `p` records folded. Read `why`
+//! next.
 
 use litemap::LiteMap;
 use std::collections::VecDeque;
@@ -20,16 +19,16 @@ use super::describe::Description;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
-/// How many records are held. A record takes about 200 bytes, with its message some more.
+/// The most records held. A record takes about 200 bytes, plus its message.
 pub const MAX_RECORDS: usize = 1_000_000;
 
-/// How many records go at once when there are too many.
+/// The number of records dropped at once when there are too many.
 const SEGMENT: usize = 65_536;
 
 /// The minimum number of records between two keyframes.
 const MIN_SPACING: usize = 256;
 
-/// A keyframe waits for one record for each of so many of the parts that it would copy.
+/// Keyframes are at least one record apart for every this many parts that a keyframe copies.
 const PARTS_A_RECORD: usize = 4;
 
 /// How many marks are kept; further ones are not shown.
@@ -42,15 +41,15 @@ pub enum MarkKind {
     Election,
     /// A node became leader.
     Leader,
-    /// An entry was committed, by the oracle.
+    /// The oracle reported a commit.
     Commit,
     /// A node crashed.
     Crash,
     /// A node started again.
     Restart,
-    /// A replica has gone over to another protocol.
+    /// A replica switched to another protocol.
     Switch,
-    /// A replica is back in the protocol that it began with.
+    /// A replica returned to its initial protocol.
     Return,
     /// A new epoch begins, with other voters.
     Epoch,
@@ -67,28 +66,28 @@ pub enum MarkKind {
 /// A notable event on the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// When.
+    /// The event's time.
     pub at: Time,
     /// The position right after its record.
     pub position: u64,
-    /// Where, if at one node.
+    /// The node, if the event has one.
     pub node: Option<NodeId>,
-    /// What.
+    /// The kind of event.
     pub kind: MarkKind,
 }
 
-/// The reign of one leader.
+/// The period in which one node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBand {
     /// The term.
     pub term: Term,
-    /// The epoch that it is of.
+    /// The term's epoch.
     pub epoch: u64,
-    /// Who led it.
+    /// The leader.
     pub leader: NodeId,
-    /// Since.
+    /// When it began to lead.
     pub from: Time,
-    /// Until it stopped leading; `None` while it leads.
+    /// When it stopped leading; `None` while it leads.
     pub to: Option<Time>,
 }
 
@@ -103,7 +102,7 @@ pub struct Timeline {
     /// The marks, in order.
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
-    /// When each message arrives, by the position of the record that says so, for [`Timeline::arrival`].
+    /// For each copy of a message, the position of its departure and its arrival time, for [`Timeline::arrival`].
     departures: LiteMap<(RecordId, u32), (u64, Option<Time>)>,
     cursor: Option<(usize, View)>,
     dropped: u64,
@@ -128,7 +127,7 @@ impl Timeline {
         self.records.len() as u64
     }
 
-    /// Whether none is held.
+    /// Whether it has no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
@@ -190,7 +189,7 @@ impl Timeline {
             Body::Violated { .. } => Some(MarkKind::Violation),
             Body::Gap { .. } => Some(MarkKind::Gap),
             Body::Departed { message, arrives, duplicate } => {
-                // The fold numbers a further copy after those on their way; so does this.
+                // As in the fold, a duplicate gets the number after the copies in flight.
                 let others = self.end.copies(*message).last();
                 let copy = others.filter(|_| *duplicate).map_or(0, |(copy, _)| copy.saturating_add(1));
                 self.departures.insert((*message, copy), (position, *arrives));
@@ -225,7 +224,7 @@ impl Timeline {
         (now.0 == Role::Candidate && !campaigned).then_some(MarkKind::Election)
     }
 
-    /// The view with the first `position` records folded; the last position where there are fewer.
+    /// The view with the first `position` records folded, or the last view if there are fewer records.
     pub fn view_at(&mut self, position: u64) -> &View {
         let position = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
         if position == self.records.len() {
@@ -262,7 +261,7 @@ impl Timeline {
     pub fn find(&self, id: RecordId) -> Option<u64> {
         let sorted = self.records.binary_search_by(|record| record.id.cmp(&id)).ok();
         let found = sorted.filter(|position| self.records.get(*position).is_some_and(|record| record.id == id));
-        // Records of several origins are in the order of their arrival and not of their ids.
+        // Records of several origins are ordered by arrival, not by id.
         found.or_else(|| self.records.iter().position(|record| record.id == id)).map(|position| position as u64)
     }
 
@@ -272,19 +271,19 @@ impl Timeline {
         &self.marks
     }
 
-    /// Who led, and when.
+    /// The periods of all leaders.
     #[must_use]
     pub fn terms(&self) -> &[TermBand] {
         &self.terms
     }
 
-    /// When a copy of a message arrives, where its departure said so.
+    /// The arrival time of a copy of a message, if its departure record has one.
     #[must_use]
     pub fn arrival(&self, message: RecordId, copy: u32) -> Option<Time> {
         self.departures.get(&(message, copy)).and_then(|(_, arrives)| *arrives)
     }
 
-    /// The position right after the record by which a copy of a message left.
+    /// The position right after the departure record of a copy of a message.
     #[must_use]
     pub fn departure(&self, message: RecordId, copy: u32) -> Option<u64> {
         self.departures.get(&(message, copy)).map(|(said, _)| *said)
@@ -313,7 +312,7 @@ impl Timeline {
         self.departures.retain(|_, (said, _)| *said <= position);
     }
 
-    /// Drops the oldest records; the first view that is left holds what they did, and says that they are missing.
+    /// Drops the oldest records. The first remaining view includes their effects and counts them as a gap.
     pub(super) fn drop_oldest(&mut self, count: usize) {
         let mut first = self.view_at(count as u64).clone();
         self.cursor = None;

@@ -1,4 +1,4 @@
-//! Claims about moving in time.
+//! Tests of the timeline.
 
 use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Body, Command};

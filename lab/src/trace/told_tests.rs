@@ -1,4 +1,4 @@
-//! Is what a client was only told shown as told, until it is proven?
+//! Tests that a result is shown as unproven until enough replies match.
 
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, NodeId};
@@ -8,7 +8,7 @@ use super::narrate;
 use crate::scenario::{Run, Scenario};
 use crate::view::{OperationView, View};
 
-/// The first in turn answers its clients falsely, every second time.
+/// The first leader falsifies about half of its replies to clients.
 fn lied_to(protocol: &str, seed: u64) -> Run {
     let text = format!(
         r#"
@@ -33,7 +33,7 @@ fn operations(view: &View) -> &[OperationView] {
     &view.clients[&ClientId(1)].operations
 }
 
-/// How many distinct replicas have told what the newest of them has, with what is known of them alone.
+/// The number of replicas whose reply matches the newest one, counted from the replies alone.
 fn agree(operation: &OperationView) -> usize {
     let newest = operation.heard.last().map(|word| &word.result);
     operation.heard.iter().filter(|word| Some(&word.result) == newest).count()

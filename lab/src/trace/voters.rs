@@ -11,14 +11,14 @@ use quorumscope_core::types::Time;
 use super::{face, narrate};
 use crate::view::View;
 
-/// Something that changed for the voters.
+/// A change of voters, or too many liars.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterEvent {
-    /// When.
+    /// The event's time.
     pub at: Time,
-    /// Whether nothing is promised any more: more lie than may.
+    /// Whether the liars exceed f, which voids the guarantees.
     pub too_many: bool,
-    /// The same as text.
+    /// The event as text.
     pub text: String,
 }
 

@@ -15,7 +15,7 @@ use crate::trace::face::{Block, Board, Tree, runs};
 use crate::view::{NodeView, View};
 
 pub(super) fn tree(view: &View, most: usize) -> Board {
-    // Views begin anew with each epoch: the tree is that of the newest.
+    // Views restart in each epoch, so the tree shows only the newest epoch.
     let newest = |node: &NodeView| node.epoch() == view.epoch;
     // Only voters count. If the stream names no voters, all nodes vote.
     let votes = |id: &NodeId| view.voters.is_empty() || view.voters.contains(id);

@@ -1,4 +1,4 @@
-//! What does each event of HotStuff mean?
+//! Descriptions of HotStuff's events.
 
 use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
 

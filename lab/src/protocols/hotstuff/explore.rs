@@ -1,4 +1,4 @@
-//! How does a sweep over seeds exercise HotStuff?
+//! Settings, counters and fault plans for sweeps of HotStuff.
 
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Span;
@@ -49,7 +49,7 @@ impl Explore for Settings {
     fn hunt(&self, rule: Rule) -> Plan {
         match rule {
             Rule::HotStuffQuorum => cuts(),
-            // A leader that has heard of nothing must come between: timeout certificates would show it what there is.
+            // This needs a leader with stale state in between, and timeout certificates would update it.
             Rule::HotStuffSafeNode => Plan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
             Rule::HotStuffConsecutiveViews => Plan { drop_ppm: 250_000, partitions: 16, ..cuts() },
             Rule::HotStuffVoteOncePerView => without_timeout_certificates(lie(&[Trick::Repeat, Trick::BadParent])),
@@ -63,7 +63,7 @@ impl Explore for Settings {
     }
 }
 
-/// What DiemBFT adds to HotStuff hides what HotStuff's own rules are there for.
+/// DiemBFT's timeout certificates mask the absence of HotStuff's own rules.
 fn without_timeout_certificates(plan: Plan) -> Plan {
     Plan { rules_off: vec![Rule::HotStuffTimeoutCertificates], ..plan }
 }

@@ -1,4 +1,4 @@
-//! How does a replica of HotStuff lie?
+//! Byzantine behaviour of HotStuff replicas.
 //!
 //! A leader lies about its block's parent. A voter casts conflicting votes. Any replica can forge certificates.
 //!
@@ -75,7 +75,7 @@ fn forged(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> A
     Arc::new(QuorumCertificate { view, block, certificate })
 }
 
-/// The blocks that it has heard of or proposed.
+/// The blocks that the liar has received or proposed.
 pub(super) fn known<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
     (0..).map_while(|place| attacker.memory.at(place)).filter_map(proposed).collect()
 }
@@ -121,7 +121,7 @@ fn vote_twice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option
     Some(if attacker.one_in(2) { vec![message.clone(), second] } else { vec![second, message.clone()] })
 }
 
-/// The same, signed for another cluster.
+/// Signs the message for another cluster.
 fn elsewhere(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let here = domain(attacker);
     let there = Domain { cluster: here.cluster.wrapping_add(1), ..here };

@@ -1,4 +1,4 @@
-//! How does each message of HotStuff look, and what does it say? Fields have the papers' names.
+//! Display data for HotStuff's messages. Fields have the papers' names.
 
 use quorumscope_core::protocols::hotstuff::Message;
 

@@ -1,4 +1,4 @@
-//! What does the laboratory know about HotStuff?
+//! HotStuff in the laboratory.
 
 mod board;
 pub(crate) mod describe;

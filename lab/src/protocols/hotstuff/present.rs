@@ -1,4 +1,4 @@
-//! How do the surfaces show HotStuff?
+//! The presentation of HotStuff.
 
 use quorumscope_core::rules::Rule;
 

@@ -20,12 +20,12 @@ use crate::adversary::Attacker;
 /// Makes a certificate of a statement.
 type Sign = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
 
-/// A block that follows nothing, and its certificate, of whose signatures the liars' hold.
+/// A block that extends genesis, with a certificate in which only the liars' signatures are valid.
 pub(super) fn forged(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     after_nothing(message, attacker, |attacker, statement| attacker.certificate(|_| statement.clone()))
 }
 
-/// The same with a certificate of one voter alone.
+/// Like `forged`, but the certificate repeats the liar's signature.
 pub(super) fn signed_thrice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     after_nothing(message, attacker, |attacker, statement| {
         let needed = attacker.plan.quorum.needed();
@@ -34,7 +34,7 @@ pub(super) fn signed_thrice(message: &Message, attacker: &mut Attacker<'_, Repli
     })
 }
 
-/// A certificate with names in any number: an honest one is made with each name once.
+/// A certificate that may repeat signers. An honest certificate has each signer once.
 fn repeated(signed: &[(NodeId, Signature)]) -> Certificate {
     let read = postcard::to_allocvec(signed).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
     read.unwrap_or_default()
@@ -60,8 +60,8 @@ fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: 
     Some(vec![propose(lie, entered_by, attacker), Message::Certificate(Arc::new(certified))])
 }
 
-/// A block that follows the oldest certificate that the liar knows, as if that were of the view before, with the liar's
-/// vote for it.
+/// A block that extends the oldest certificate that the liar knows, relabelled with the previous view. The liar also
+/// votes for it.
 pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let highest = honest.block.justify();
@@ -75,7 +75,7 @@ pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -
     Some(vec![propose(lie, None, attacker), Message::Vote(own)])
 }
 
-/// The honest block, but stamped with the beginning of time.
+/// The honest block, with log time zero.
 pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let block = &honest.block;
@@ -85,7 +85,7 @@ pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Rep
     Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
 }
 
-/// What the liar proposes where it leads; passed on for another leader, a proposal stays as it is.
+/// The liar's own proposal, if it leads. A proposal that it relays for another leader stays unchanged.
 fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
     (attacker.plan.quorum.in_turn(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())

@@ -1,4 +1,4 @@
-//! What does HotStuff support, and how does a run configure it?
+//! HotStuff's features and settings.
 
 pub use quorumscope_core::protocols::hotstuff::Settings;
 use quorumscope_core::protocols::hotstuff::{Config, Message};

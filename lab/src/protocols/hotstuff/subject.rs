@@ -1,4 +1,4 @@
-//! How does the simulator run and observe HotStuff?
+//! The simulator's adapter for HotStuff.
 
 use quorumscope_core::log::Log;
 use quorumscope_core::protocols::hotstuff::{Event, HotStuff, Message};

@@ -1,4 +1,4 @@
-//! What does each event of the hybrid mean: in its two rounds, and in the switch to PBFT and back?
+//! Descriptions of the hybrid's events: the two rounds, and the switch to PBFT and back.
 
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{Event, StopReason, Until, rounds};

@@ -1,4 +1,4 @@
-//! How does a sweep over seeds exercise the hybrid?
+//! Settings, counters and fault plans for sweeps of the hybrid.
 
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Span;

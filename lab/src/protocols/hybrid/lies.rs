@@ -1,4 +1,4 @@
-//! How does a replica of the hybrid lie?
+//! Byzantine behaviour of the hybrid's replicas.
 //!
 //! In the two-round mode, a liar hides what was prepared in its votes and stop statements, and wishes for terms far
 //! ahead. It raises alarms without a threat, falsely claims that PBFT has ended, and sends certificates in which only
@@ -57,7 +57,7 @@ impl Deceive for Hybrid<Switches> {
     }
 }
 
-/// What is said instead in an era.
+/// The lies that replace a message of this era.
 fn lie_in(era: u64, trick: Trick, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     match message {
         Message::Opening(message) => {
@@ -109,7 +109,7 @@ fn false_opening(
     Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() }))
 }
 
-/// PBFT has ended, says a replica that commits in it, and nothing has happened: the next two rounds would begin there.
+/// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the next two rounds would start.
 fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let pbft::Message::Commit(_) = message else { return None };
     let domain = attacker.config.domain(era.saturating_add(1), 0, Family::Hybrid);
@@ -128,7 +128,7 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
     Some(Message::Root(Box::new((sealed, signature))))
 }
 
-/// What a replica of PBFT says instead, in this instance of it.
+/// Applies PBFT's tricks to a message of this PBFT instance.
 fn lie_in_pbft(
     trick: Trick,
     message: &pbft::Message,
@@ -140,7 +140,7 @@ fn lie_in_pbft(
     Pbft::lie(trick, message, &mut inner)
 }
 
-/// Its vote or its stop statement shows no certificate.
+/// Removes the prepare certificate from the liar's vote or stop statement.
 fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     match message {
         Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
@@ -167,7 +167,7 @@ fn acknowledged(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>
     Ack { signature: attacker.sign(&ack.mark.acknowledge(domain, ack.named)), ..*ack }
 }
 
-/// The same, signed for another cluster.
+/// Signs the message for another cluster.
 fn elsewhere(message: &Message, here: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let there = Domain { cluster: here.cluster.wrapping_add(1), ..*here };
     Some(match message {
@@ -254,7 +254,7 @@ fn made_up(mark: Mark) -> Mark {
     Mark { sequence: Sequence(mark.sequence.0 + 1), hash: Hash256::of(&mark.hash.0), ..mark }
 }
 
-/// Acknowledgements that name a quorum, of which the liars' hold.
+/// Acknowledgements from a quorum, in which only the liars' signatures are valid.
 fn acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Vec<(NodeId, Ack)> {
     let statement = ack.mark.acknowledge(domain, ack.named);
     let signed = attacker.certificate(|_| statement.clone());
@@ -266,7 +266,7 @@ fn forged_prepared(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Rep
     Arc::new(Prepared { mark, acks: acks(&Ack { mark, named: None, signature: UNSIGNED }, domain, attacker) })
 }
 
-/// A batch without requests is committed here.
+/// Forges a proof that an empty batch is committed after `known`.
 fn forged_decision(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     let link = ChainLink::new(known.term, Sequence(known.sequence.0 + 1), known.hash, Batch::null());
     let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..known };

@@ -1,6 +1,6 @@
-//! How does each message of the hybrid look?
+//! Display data for the hybrid's messages.
 //!
-//! Terms count across instances, as those of nodes and entries do, so that what belongs together has one hue.
+//! Terms count across instances, as those of nodes and entries do, so that one term has one hue everywhere.
 
 use quorumscope_core::protocols::hybrid::rounds::{Mark, Message as Round, Prepared};
 use quorumscope_core::protocols::hybrid::{Message, Phase};

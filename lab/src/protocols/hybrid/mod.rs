@@ -1,4 +1,4 @@
-//! What does the laboratory know about the hybrid?
+//! The hybrid in the laboratory.
 
 mod board;
 pub(crate) mod describe;

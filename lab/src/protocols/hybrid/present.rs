@@ -1,4 +1,4 @@
-//! How do the surfaces show the hybrid?
+//! The presentation of the hybrid.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::few;
@@ -65,7 +65,7 @@ fn role_cause<'a>(records: Records<'_, 'a>, node: &NodeView) -> Option<&'a Recor
     }))
 }
 
-/// What ended the two rounds for a replica. It stays stopped across restarts, until PBFT begins.
+/// The record that ended the two rounds for a replica. The replica stays stopped across restarts, until PBFT begins.
 fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     let mut latest = None;
     for record in newest_first {

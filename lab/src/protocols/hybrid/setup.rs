@@ -1,4 +1,4 @@
-//! What does the hybrid support, and how does a run configure it?
+//! The hybrid's features and settings.
 
 pub use quorumscope_core::protocols::hybrid::Settings;
 use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};

@@ -1,4 +1,4 @@
-//! How does the simulator run and observe the hybrid?
+//! The simulator's adapter for the hybrid.
 
 use quorumscope_core::log::Log;
 use quorumscope_core::protocols::hybrid::{Event, Hybrid, Message, rounds, threat};

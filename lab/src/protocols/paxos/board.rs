@@ -1,7 +1,7 @@
-//! What has each acceptor accepted, and who knows what is chosen?
+//! The Multi-Paxos board: accepted and chosen values.
 //!
-//! Rows are nodes, and columns are instances. A heading tells what no single node can see: the write that completes a
-//! quorum chooses the value, before any Accepted arrives.
+//! Rows are nodes, and columns are instances. A heading shows global state that no single node can see: the write that
+//! completes a quorum chooses the value, before any Accepted arrives.
 
 use quorumscope_core::protocols::paxos::{HardState, Vote};
 use quorumscope_core::quorum::majority;

@@ -1,4 +1,4 @@
-//! Which values are chosen, and do the nodes learn only those?
+//! Finds the chosen values, and checks that nodes learn only those.
 //!
 //! The oracle reads disks, not messages. A value is chosen once a quorum of its instance's members has ever stored it
 //! in one ballot. Some of them may hold a later vote by now, so the oracle keeps all votes.

@@ -1,4 +1,4 @@
-//! What does each event of Multi-Paxos mean? Sections are those of "Paxos Made Simple".
+//! Descriptions of Multi-Paxos events. Sections are those of "Paxos Made Simple".
 
 use quorumscope_core::protocol::ChangeRefusal;
 use quorumscope_core::protocols::paxos::{Ballot, Change, Event, Origin, StepDown};

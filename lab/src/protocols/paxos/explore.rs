@@ -1,4 +1,4 @@
-//! How does a sweep over seeds exercise Multi-Paxos?
+//! Settings, counters and fault plans for sweeps of Multi-Paxos.
 
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::rules::Rule;

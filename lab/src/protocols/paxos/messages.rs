@@ -1,4 +1,4 @@
-//! How does each message of Multi-Paxos look, and what does it say?
+//! Display data for Multi-Paxos messages.
 
 use quorumscope_core::protocols::paxos::{Body, Message, Vote};
 

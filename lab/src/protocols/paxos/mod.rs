@@ -1,4 +1,4 @@
-//! What does the laboratory know about Multi-Paxos?
+//! Multi-Paxos in the laboratory.
 
 mod board;
 mod checks;

@@ -1,4 +1,4 @@
-//! How do the surfaces show Multi-Paxos?
+//! The presentation of Multi-Paxos.
 
 use quorumscope_core::protocols::paxos::Replica;
 use quorumscope_core::record::{Detail, Role};

@@ -1,4 +1,4 @@
-//! What does Multi-Paxos support, and how does a run configure it?
+//! The features and settings of Multi-Paxos.
 
 pub use quorumscope_core::protocols::paxos::Settings;
 use quorumscope_core::protocols::paxos::{Body, Config, Message};

@@ -1,4 +1,4 @@
-//! How does the simulator run and observe Multi-Paxos?
+//! The simulator's adapter for Multi-Paxos.
 
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;

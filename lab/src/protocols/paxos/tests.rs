@@ -1,4 +1,4 @@
-//! Do the board and the texts tell what a run of Multi-Paxos does?
+//! Tests that the board and the texts match a run of Multi-Paxos.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;

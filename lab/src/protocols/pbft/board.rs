@@ -20,7 +20,7 @@ pub(crate) fn grids(view: &View, most: usize) -> Board {
     })
 }
 
-/// The newest sequence numbers, and who asks for the next view.
+/// The groups for the newest sequence numbers, and for a view change in progress.
 pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
     let said = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
     let slots: Vec<&SlotStatus> = replica.slots.iter().filter(said).collect();
@@ -30,7 +30,7 @@ pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<
     newest.map(|slot| group(slot, replica.primary, quorum)).chain(next).collect()
 }
 
-/// What it does.
+/// The replica's activity.
 pub(crate) fn heading(replica: &Replica) -> String {
     match replica.phase {
         Phase::Normal => {

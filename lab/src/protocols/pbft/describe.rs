@@ -1,4 +1,4 @@
-//! What does each event of PBFT mean?
+//! Descriptions of PBFT's events.
 
 use quorumscope_core::protocols::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
 use quorumscope_core::types::{LogIndex, NodeId, Sequence};

@@ -1,4 +1,4 @@
-//! How does a sweep over seeds exercise PBFT?
+//! Settings, counters and fault plans for sweeps of PBFT.
 
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Span;

@@ -1,6 +1,6 @@
-//! How does a replica of PBFT lie?
+//! Byzantine behaviour of PBFT replicas.
 //!
-//! It falsifies view changes and new views (§4.4), and forges certificates. Its own signature on a false message is
+//! A liar falsifies view changes and new views (§4.4), and forges certificates. Its own signature on a false message is
 //! valid.
 //!
 //! Each trick matches the messages that it changes. All others pass unchanged.
@@ -49,7 +49,7 @@ fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
     attacker.config.settings.domain()
 }
 
-/// What it signs in its view change, anew.
+/// Signs an altered view change again.
 fn resign(mut change: ViewChange, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     change.signature = attacker.signature(change.replica, &change.statement(domain));
     Message::ViewChange(Arc::new(change))
@@ -61,7 +61,7 @@ fn hide_prepared(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Opt
         return None;
     }
     let mut prepared = change.prepared.clone();
-    // All of it, or the end, which only few may know of.
+    // Hide all prepared batches, or only the last, which few replicas may know.
     let kept = if attacker.one_in(2) { 0 } else { prepared.len() - 1 };
     prepared.truncate(kept);
     Some(vec![resign(ViewChange { prepared, ..change.as_ref().clone() }, &domain(attacker), attacker)])
@@ -101,7 +101,7 @@ fn sign_new_view(mut lie: NewView, attacker: &mut Attacker<'_, Replica>) -> Mess
     Message::NewView(Arc::new(lie))
 }
 
-/// The same, signed for another cluster.
+/// Signs the message for another cluster.
 fn elsewhere(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let here = domain(attacker);
     let there = Domain { cluster: here.cluster.wrapping_add(1), ..here };
@@ -186,7 +186,7 @@ fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Mes
     frame(&domain(attacker), words, attacker).map(Message::Evidence)
 }
 
-/// The null request is committed here, and nothing of what was asked for.
+/// Forges a proof that the null request is committed at this sequence number.
 fn forged_decision(subject: Subject, attacker: &mut Attacker<'_, Replica>) -> Message {
     let value = Arc::new(Value::null());
     let subject = Subject { hash: value.hash(), ..subject };
@@ -204,7 +204,7 @@ fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Rep
     Message::Stable(Box::new(Stable { proof: Arc::new(StableCheckpoint { checkpoint, certificate }), gone: true }))
 }
 
-/// The null request was prepared where something else may have been.
+/// Forges a view change that shows the null request as prepared.
 fn forged_prepared(change: &ViewChange, attacker: &mut Attacker<'_, Replica>) -> Message {
     let domain = domain(attacker);
     let (view, sequence) = (Term(change.view.0.saturating_sub(1)), Sequence(change.low().0 + 1));

@@ -1,4 +1,4 @@
-//! How does each message of PBFT look, and what does it say? Fields have the paper's names.
+//! Display data for PBFT's messages. Fields have the paper's names.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::pbft::{self, Message};

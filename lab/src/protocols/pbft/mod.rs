@@ -1,4 +1,4 @@
-//! What does the laboratory know about PBFT?
+//! PBFT in the laboratory.
 
 pub(super) mod board;
 pub(crate) mod describe;

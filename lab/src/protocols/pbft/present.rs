@@ -1,4 +1,4 @@
-//! How do the surfaces show PBFT?
+//! The presentation of PBFT.
 
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;

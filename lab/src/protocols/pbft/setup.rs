@@ -1,4 +1,4 @@
-//! What does PBFT support, and how does a run configure it?
+//! PBFT's features and settings.
 
 pub use quorumscope_core::protocols::pbft::Settings;
 use quorumscope_core::protocols::pbft::{Config, Message};

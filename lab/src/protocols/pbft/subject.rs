@@ -1,4 +1,4 @@
-//! How does the simulator run and observe PBFT?
+//! The simulator's adapter for PBFT.
 
 use quorumscope_core::log::Log;
 use quorumscope_core::protocols::pbft::{Event, Message, Pbft};

@@ -1,4 +1,4 @@
-//! What is each rule of Raft for, and which section states it?
+//! The purpose of each Raft rule, and the section that states it.
 
 use crate::trace::describe::Basis;
 use crate::trace::record;

@@ -1,4 +1,4 @@
-//! What does each event of Raft mean?
+//! Descriptions of Raft's events.
 //!
 //! One arm for each event. The reasons that events carry are in `reasons`, principles and sections in `basis`.
 
@@ -435,7 +435,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(basis::TRANSFER)
             .answers(Answer::HandedOver),
         Event::TransferOver { to, leader } => {
-            // A leader that leads on has the line of `TransferAborted`.
+            // If the node still leads, `TransferAborted` supplies the line.
             if *leader != out.node {
                 out.headline("{to} did not take over from {node}: {leader} leads");
             }
@@ -445,7 +445,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .answers(Answer::NotHandedOver)
         }
         Event::LeadershipPreferred { to, zone, own, calm } => {
-            // People count from 1.
+            // Zones are shown counted from 1.
             let (zone, own) = (zone.saturating_add(1), own.map(|own| text!("zone {own}", own = own.saturating_add(1))));
             with!(out, to, zone, own, calm)
                 .says(

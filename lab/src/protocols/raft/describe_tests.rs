@@ -1,4 +1,4 @@
-//! What the sentences for events claim, and what they must not claim.
+//! Tests of the sentences for Raft's events.
 
 use super::*;
 use crate::trace::why::Explanation;

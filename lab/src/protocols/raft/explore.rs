@@ -1,4 +1,4 @@
-//! How does a sweep over seeds exercise Raft?
+//! Settings and counters for sweeps of Raft.
 
 use quorumscope_core::protocols::raft::{Config, Snapshots};
 use quorumscope_core::rules::{Rule, Switches};
@@ -114,13 +114,13 @@ impl Explore for Settings {
     }
 }
 
-/// Snapshots so often, with so short a tail and in so small parts that a node that was away needs several messages.
+/// Frequent snapshots, a short retained log and small chunks, so that a lagging node needs several messages.
 pub(super) fn small_snapshots(threshold: u32) -> Config<Switches> {
     let snapshots = Snapshots { threshold, retained_entries: 3, chunk_bytes: 48, ..Snapshots::default() };
     Config { snapshots, ..defaults().config }
 }
 
-/// So few bytes that every bound is met now and then: a command has some 20 of them.
+/// Byte limits so low that runs reach each of them. A command has about 20 bytes.
 fn small_limits(settings: Config<Switches>) -> Config<Switches> {
     Config {
         max_bytes_per_append: 30,

@@ -1,4 +1,4 @@
-//! Which faults expose the absence of each of Raft's rules?
+//! The fault plans that expose the absence of each Raft rule.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
@@ -51,8 +51,8 @@ pub(super) fn plan(rule: Rule) -> Plan {
             skews: 200,
             ..busy()
         },
-        // A leader with entries of its own is deposed by a node whose log ends before them, and writes the new term
-        // down slowly while its entries are replaced: clocks that jump start elections in the midst of appends.
+        // A node with a shorter log deposes a leader that has entries of its own. The old leader's write of the new
+        // term is slow, while its entries are replaced. Clock jumps start elections during appends.
         Rule::WrittenNamesEntry => Plan {
             settings: with(Config { pre_vote: false, ..defaults().config }),
             disk: SLOW_DISK,
@@ -76,7 +76,7 @@ fn replication(rule: Rule) -> Plan {
             downtime: (Span::from_millis(5), Span::from_millis(300)),
             ..busy()
         },
-        // The node without its memory must be needed by nodes that lack what it once stored.
+        // Nodes that lack the lost entries must need the vote of the node that lost its disk.
         Rule::LostStoreDoesNotVote => Plan {
             settings: with(close_timeouts()),
             crashes: 3,
@@ -126,9 +126,9 @@ fn replication(rule: Rule) -> Plan {
 /// Rules of membership changes and snapshots.
 fn membership(rule: Rule) -> Plan {
     match rule {
-        // Both halves of a joint configuration need the old majority, which tells of every leader. Without it, changes
-        // of one node at a time are safe but for this rule; larger ones would break anyway. Leaders that come and go
-        // and are slow to commit: a change may find one that has committed nothing yet.
+        // Joint consensus needs the old majority, which knows of every leader, so it masks this rule. Without it, only
+        // single-node changes are safe, and only with this rule. Leaders change often and commit slowly, so a change
+        // may reach a leader that has committed nothing yet.
         Rule::ChangeAfterOwnCommit => Plan {
             settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
             disk: (Span::from_millis(20), Span::from_millis(40)),
@@ -143,7 +143,7 @@ fn membership(rule: Rule) -> Plan {
             rules_off: vec![Rule::JointConsensus],
             ..busy()
         },
-        // What it takes is a coincidence of many kinds of faults, of which heavy runs have all.
+        // These need many kinds of faults to coincide, and heavy runs have all kinds.
         Rule::OneChangeAtATime | Rule::SnapshotRetry => Profile::Heavy.plan(),
         Rule::LeavingMayCampaign | Rule::JointConsensus | Rule::ConfigurationFollowsLog => {
             Plan { changes: 12, partitions: 8, at_leader_percent: 90, ..busy() }
@@ -151,7 +151,7 @@ fn membership(rule: Rule) -> Plan {
         Rule::PromoteCaughtUp | Rule::AutoLeave => Plan { changes: 12, at_leader_percent: 90, ..heavy() },
         Rule::AdoptHigherTerm => Plan { partitions: 6, at_leader_percent: 80, ..heavy() },
         Rule::SnapshotCarriesSessions => Plan { settings: with(small_snapshots(12)), crashes: 8, ..busy() },
-        // A receiver must crash between its answer and its disk.
+        // A receiver must crash after its reply and before its sync.
         Rule::SnapshotDurableBeforeReply => Plan {
             settings: with(small_snapshots(12)),
             disk: SLOW_DISK,
@@ -184,7 +184,7 @@ fn membership(rule: Rule) -> Plan {
 /// Rules of reads and of the remaining features.
 fn reads(rule: Rule) -> Plan {
     match rule {
-        // A deposed leader that was told so would not answer; the clients must still ask it.
+        // A leader that knows it is deposed would not answer, and clients must still reach it.
         Rule::ReadIndexConfirmsLeadership => Plan {
             settings: with(Config { check_quorum: false, ..defaults().config }),
             reads: [Some(ReadHow::Index); 4],
@@ -203,29 +203,29 @@ fn reads(rule: Rule) -> Plan {
             at_leader_percent: 100,
             ..busy()
         },
-        // Another leader must be elected and commit while the old one, cut off, still trusts its lease: impatient
-        // clients tell one of both. Slow and fast clocks, within a wide bound, make it likely.
+        // A new leader must commit while the old one is cut off and still trusts its lease. Clients with short timeouts
+        // reach both. Slow and fast clocks, within a wide bound, make this likely.
         Rule::LeaseDriftBound => Plan {
             settings: with(Config { pre_vote: false, ..leases(400_000) }),
             drifts: 20,
             drift_ppm: 400_000,
             ..impatient(busy())
         },
-        // Answers that take long. Seldom found: the quorum is made by the fastest of them.
+        // This needs slow replies. It is seldom found, because the fastest replies form the quorum.
         Rule::LeaseFromSend => Plan {
             settings: with(leases(0)),
             latency: (Span::from_millis(1), Span::from_millis(70)),
             drifts: 0,
             ..impatient(busy())
         },
-        // The old leader must miss the campaign that it asked for, or that was voted for too early.
+        // The old leader must miss the election that it asked for, or one in which nodes voted too early.
         Rule::VoteLease | Rule::LeaseEndsAtTransfer => Plan {
             settings: with(Config { pre_vote: false, ..leases(20_000) }),
             drop_ppm: 200_000,
             transfers: 60,
             ..impatient(busy())
         },
-        // The leader and two observers on one side, the two other voters on the other, and clients on both.
+        // A partition must separate the leader and two observers from two other voters, with clients on both sides.
         Rule::VotersConfirm => Plan {
             reads: [Some(ReadHow::Index); 4],
             keys: 1,
@@ -238,7 +238,7 @@ fn reads(rule: Rule) -> Plan {
             client_timeout: Span::from_millis(100),
             ..busy()
         },
-        // A lone voter's commit is the first to be wrong; five need a leader that crashes with a slow disk.
+        // A single voter fails at its first commit. Five voters need a leader that crashes with a slow disk.
         Rule::LeaderCopyIsDurable => Plan {
             disk: SLOW_DISK,
             slow_disk: (Span::from_millis(100), Span::from_millis(400)),
@@ -246,18 +246,18 @@ fn reads(rule: Rule) -> Plan {
             at_leader_percent: 90,
             ..busy()
         },
-        // Two requests on their way at once, the first of which is lost: calm brings two by hand.
+        // Two requests must be in flight at once, and the first must be lost. A run sends two after its faults end.
         Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
-        // Each early answer is looked at.
+        // Every early answer is checked.
         Rule::EarlyAnswerIsDurable => Plan { classes: [Class::Relaxed; 4], ..busy() },
         // A voter with entries that no other node has must be asked for what it missed.
         Rule::FeederSendsCommitted => {
             Plan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy() }
         }
-        // An edge that leaves and comes back for other ranges, and writes to all of them.
+        // An edge must leave and rejoin with other ranges, while clients write to all ranges.
         Rule::EdgeStartsAnew => Plan { edges: 4, ..busy() },
         Rule::LeaderDiskWorks => Plan { hangs_on: true, ..heavy() },
-        // What these guard shows only where a cut or a crash stays: calm mends both.
+        // These rules matter only while a cut or a crash lasts, and the calm ends both.
         Rule::HandOverInCalm => Plan { zones: true, ..heavy() },
         Rule::CheckQuorum | Rule::TransferHasDeadline => Plan { one_way_cuts: 4, transfers: 10, ..heavy() },
         _ => busy(),
@@ -270,7 +270,7 @@ fn with(config: Config<Switches>) -> Settings {
     settings
 }
 
-/// Elections that many nodes begin at once, without the pre-vote that would tell them apart.
+/// Timeouts so close that many nodes campaign at once, without the pre-vote that would separate them.
 fn close_timeouts() -> Config<Switches> {
     Config {
         election_timeout: (Span::from_millis(150), Span::from_millis(155)),
@@ -285,7 +285,7 @@ fn leases(drift_bound_ppm: u32) -> Config<Switches> {
     Config { election_timeout: (Span::from_millis(150), Span::from_millis(170)), drift_bound_ppm, ..defaults().config }
 }
 
-/// Leaders that are cut off again and again, under clients that read one key by lease and soon ask elsewhere.
+/// Cuts leaders off repeatedly, while clients read one key by lease and soon retry at another node.
 fn impatient(plan: Plan) -> Plan {
     Plan {
         reads: [Some(ReadHow::Lease); 4],

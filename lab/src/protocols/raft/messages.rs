@@ -1,4 +1,4 @@
-//! How does each message of Raft look, and what does it say? Fields have the paper's names.
+//! Display data for Raft's messages. Fields have the paper's names.
 
 use quorumscope_core::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message,

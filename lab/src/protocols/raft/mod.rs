@@ -1,4 +1,4 @@
-//! What does the laboratory know about Raft?
+//! Raft in the laboratory.
 
 mod basis;
 pub(crate) mod describe;

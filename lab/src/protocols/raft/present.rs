@@ -1,4 +1,4 @@
-//! How do the surfaces show Raft?
+//! The presentation of Raft.
 
 use quorumscope_core::rules::Rule;
 

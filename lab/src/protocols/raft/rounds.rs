@@ -13,7 +13,7 @@ use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 use crate::trace::why::Rounds;
 use crate::view::View;
 
-/// The rounds of a leader, told from the records before the cursor; `None` where it does not lead.
+/// A leader's rounds, from the records before the cursor; `None` if the node does not lead.
 pub(super) fn rounds<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -26,7 +26,7 @@ pub(super) fn rounds<'a>(
     for record in newest_first.filter(|record| record.node == Some(leader)) {
         match &record.body {
             Body::Sent { message, .. } => match (round_of(message, term), sent.last_mut()) {
-                // Going back, the last one found of a round is the first one that was sent.
+                // The scan runs backward, so the last message found of a round is the first one sent.
                 (Some((round, false)), Some(last)) if last.0 == round => last.1 = record.at,
                 (Some((round, false)), _) => sent.push((round, record.at)),
                 (Some((_, true)) | None, _) => {}
@@ -68,7 +68,7 @@ fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
         | Message::ReadIndex(_)
         | Message::ReadIndexReply(_)
         | Message::TimeoutNow(_)
-        // These go to those without a vote.
+        // These messages serve only non-voters.
         | Message::FeedEdge(_)
         | Message::Relay(_)
         | Message::Relayed(_) => return None,

@@ -1,4 +1,4 @@
-//! What does Raft support, and how does a run configure it?
+//! Raft's features and settings.
 
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::protocols::raft::{Config, Message, Profile};

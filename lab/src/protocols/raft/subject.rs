@@ -1,4 +1,4 @@
-//! How does the simulator run and observe Raft?
+//! The simulator's adapter for Raft.
 
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;

@@ -1,4 +1,4 @@
-//! Why did a Raft node vote as it did, and why is an entry committed or not?
+//! Explains a Raft node's vote, and why an entry is committed or not.
 //!
 //! Votes are found in the records. Copies of an entry are counted in the view at the cursor.
 
@@ -20,7 +20,7 @@ use crate::trace::why::{Answer, Records, explain};
 use crate::view::View;
 
 /// Why `voter` gave or refused its latest vote; `candidate` and `term` narrow the question. Pre-votes do not count.
-/// Says as well whether the answer waited for the disk.
+/// The explanation also says whether the reply waited for the disk.
 pub(super) fn why_vote<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -73,7 +73,7 @@ pub(super) fn why_vote<'a>(
     Some(Answer { record: vote.id, explanation })
 }
 
-/// To whom `record` sends `voter`'s answer to a vote request, and what that waits for.
+/// The receiver of `voter`'s vote reply in `record`, and the write that it waits for.
 fn answer_to(record: &Record, voter: NodeId) -> Option<(NodeId, Option<Ticket>)> {
     match &record.body {
         Body::Sent { to, message: AnyMessage::Raft(Message::RequestVoteReply(_)), after }
@@ -139,7 +139,7 @@ pub(super) fn support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Te
 }
 
 pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
-    // An entry of an older term is committed by the one of the leader's own term that follows it.
+    // An entry of an older term is committed with a later entry of the leader's own term.
     let counted = counted_with(records, index).filter(|(with, _)| *with > index);
     let own = |with: LogIndex| view.nodes.values().find_map(|node| node.term_at(with));
     let counted = counted.and_then(|(with, known)| Some((with, known.or_else(|| own(with))?)));
@@ -165,7 +165,7 @@ pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, 
     });
 }
 
-/// The last entry of those that were committed together with the one at `index`, and its term where that is told.
+/// The last entry that was committed together with the one at `index`, and its term if the records have it.
 fn counted_with<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     index: LogIndex,
@@ -174,7 +174,7 @@ fn counted_with<'a>(
     let mut counted = None;
     for record in newest_first {
         match &record.body {
-            // Those that are committed at once have one cause; the last of them comes first here.
+            // Entries that are committed together share one cause. The scan meets the last of them first.
             Body::Decided { index: last, term } => {
                 let begun = batch.filter(|(cause, ..)| *cause == record.cause);
                 let (_, with, of_leader) = *batch.insert(begun.unwrap_or((record.cause, *last, *term)));

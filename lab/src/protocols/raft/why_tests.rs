@@ -1,4 +1,4 @@
-//! What the answers claim.
+//! Tests of Raft's explanations.
 
 use std::sync::Arc;
 
@@ -139,7 +139,7 @@ fn too_few_copies_are_counted_and_the_missing_ones_named() {
     );
 }
 
-/// Makes `members` act at everybody, by an entry on all disks before all others.
+/// Makes `members` the configuration of all nodes, by replacing the first entry of each log.
 fn acts(view: &mut View, members: &Membership) {
     for node in (1..6).map(NodeId) {
         let node = view.nodes.get_mut(&node).expect("one of five");

@@ -1,4 +1,4 @@
-//! How do replicas become grids of votes?
+//! Builds the replicas' grids of votes.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;
@@ -24,7 +24,7 @@ pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
         let (mut words, mut groups) = told.unwrap_or_default();
 
         let epoch = node.epoch();
-        // Of an epoch that is over, who votes in this one has heard nothing.
+        // A non-voter, or a replica in an earlier epoch, has no votes of this epoch to show.
         if !votes || epoch < view.epoch {
             groups.clear();
         }
@@ -59,7 +59,7 @@ fn tell_batches_apart(grids: &mut [Grid]) {
             }
         }
     }
-    // The letters are those of the votes on their way.
+    // The letters match those of the votes in flight.
     known.iter_mut().for_each(|(_, hashes)| few::sort(hashes, |a, b| a < b));
     for grid in grids {
         let term = grid.term;

@@ -1,4 +1,4 @@
-//! What do the events mean that all Byzantine protocols share: epochs, evidence, state transfer, forged messages?
+//! Descriptions of the events that all Byzantine protocols share: epochs, evidence, state transfer, forged messages.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::Byzantine;
@@ -141,7 +141,7 @@ fn convicts<'a>(conviction: &Conviction, principle: &'static str, out: &'a mut D
         .shows("evidence", &conviction.name())
 }
 
-/// What a liar did, to complete "it …", and the section that forbids it.
+/// A clause for the offence that completes "it …", and the section that forbids it.
 pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
     match offence {
         Offence::TwoValues => ("signed two batches for one sequence number of one view", "PBFT §4.2"),

@@ -1,4 +1,4 @@
-//! How do the messages look that all Byzantine protocols share?
+//! Display data for the messages that all Byzantine protocols share.
 
 use quorumscope_core::replica::epoch::Message;
 use quorumscope_core::replica::evidence::{Evidence, Offence};

@@ -1,4 +1,4 @@
-//! What do the Byzantine protocols share in the laboratory?
+//! The laboratory's code that all Byzantine protocols share.
 
 pub(super) mod board;
 pub(crate) mod describe;

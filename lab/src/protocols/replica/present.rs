@@ -25,7 +25,7 @@ pub(crate) const BASE: Presentation = Presentation {
     commit: CERTIFIED,
     conflict: Basis("While at most f replicas lie, no two honest ones commit different entries at one index.", ""),
     decided: "Entry {index} is committed: an honest replica holds its certificates and has it in its log.",
-    // Their logs hold no configurations: epochs name the voters.
+    // These logs hold no configurations: epochs name the voters.
     members_at: |view, _| Membership { voters: view.voters.clone(), ..Membership::default() },
     support,
     why_committed,

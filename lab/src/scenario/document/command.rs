@@ -1,6 +1,6 @@
-//! How does a step name the targets of its command?
+//! The targets of a step's command.
 //!
-//! With selectors and patterns. `act` resolves them to ids when the step runs.
+//! A step names them with selectors and patterns. `act` resolves these to ids when the step runs.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::record::{Addressing, CommandOf};
@@ -54,26 +54,26 @@ pub struct Change {
     pub observe: Targets,
 }
 
-/// Links from each of some nodes and clients to each of others.
+/// The links from each endpoint of one set to each endpoint of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Links {
-    /// From each of these.
+    /// The senders.
     pub from: Targets,
-    /// To each of these.
+    /// The receivers.
     pub to: Targets,
-    /// Whether the way back is meant too.
+    /// Whether the reverse direction is included.
     pub both_ways: bool,
 }
 
 impl Links {
-    /// In this direction only.
+    /// Links in one direction only.
     #[must_use]
     pub fn one_way(from: Targets, to: Targets) -> Self {
         Self { from, to, both_ways: false }
     }
 }
 
-/// Which messages.
+/// The targeted messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageTarget {
     /// The message of this record.
@@ -86,13 +86,13 @@ pub enum MessageTarget {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pattern {
-    /// Sent by one of these; empty fits all.
+    /// The senders; empty matches all.
     #[serde(deserialize_with = "forms::ends")]
     pub from: Targets,
-    /// To one of these; empty fits all.
+    /// The receivers; empty matches all.
     #[serde(deserialize_with = "forms::ends")]
     pub to: Targets,
-    /// Of this kind.
+    /// The kind of message.
     #[serde(deserialize_with = "forms::kind")]
     pub kind: Option<String>,
     /// For how long the command also applies to messages sent later.
@@ -100,7 +100,7 @@ pub struct Pattern {
     pub lasting: Option<Span>,
 }
 
-/// What a command needs and the protocol lacks.
+/// The missing feature that a command needs.
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
     let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
     match command {

@@ -1,7 +1,7 @@
-//! What can be expected of a run?
+//! The expectations of a scenario.
 //!
-//! Facts and the times at which they hold. The serde attributes give their form in
-//! a file; `judge` evaluates them.
+//! An expectation has facts and a time at which they hold. The serde attributes give their form in a file; `judge`
+//! evaluates them.
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::record::{Fate, Role};
@@ -11,27 +11,27 @@ use serde::{Deserialize, Serialize};
 use super::{Selector, Targets};
 use crate::scenario::file::forms;
 
-/// Something that is expected of the run: all its facts together.
+/// An expectation: all its facts must hold together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expect {
-    /// When they hold.
+    /// When the facts must hold.
     pub when: When,
-    /// What holds.
+    /// The facts.
     pub facts: Vec<Fact>,
 }
 
 /// When something is expected to hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// At this instant, after all that happens in it.
+    /// At this instant, after all its events.
     At(Time),
-    /// At one instant at least, up to this one.
+    /// At least once, up to this instant.
     By(Time),
     /// After every event of the run.
     Always,
 }
 
-/// Something that holds or does not.
+/// A condition on a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fact {
@@ -43,7 +43,7 @@ pub enum Fact {
     NotLeader(Selector),
     /// These nodes have this role.
     Role {
-        /// Which nodes.
+        /// The nodes.
         node: Targets,
         /// Their role.
         #[serde(with = "forms::role")]
@@ -59,15 +59,15 @@ pub enum Fact {
         #[serde(with = "forms::candidate")]
         is: Option<Selector>,
     },
-    /// This is committed, by the oracle's count.
+    /// The oracle has committed this entry.
     Committed(#[serde(with = "forms::commit")] Commit),
-    /// This is not.
+    /// This entry is not committed.
     NotCommitted(#[serde(with = "forms::commit")] Commit),
-    /// The state machines hold this.
+    /// The state machines hold this value.
     State {
-        /// Where.
+        /// The key.
         key: String,
-        /// What; `None` for nothing.
+        /// The value; `None` if the key is absent.
         #[serde(rename = "*", with = "forms::stored")]
         value: Option<String>,
         /// On these nodes; empty for all live ones.
@@ -93,7 +93,7 @@ pub enum Fact {
     },
     /// The logs of these nodes are equal; empty for all live ones.
     Agree(#[serde(with = "forms::nodes_or_all")] Targets),
-    /// All live nodes have applied equally far, to equal states.
+    /// All live nodes have the same applied index and the same state.
     AppliedEqual,
     /// This property was not broken; `None` for any.
     Invariant(#[serde(with = "forms::property")] Option<String>),
@@ -101,47 +101,47 @@ pub enum Fact {
     Violation(#[serde(with = "forms::property")] Option<String>),
     /// The clients' history is linearizable.
     Linearizable,
-    /// Within the bound after calm there is a leader and a commit.
+    /// After the last fault, there is a leader and a commit within the liveness bound.
     Live,
     /// Every request that a client sent got an answer that the client accepted.
     AllAnswered,
-    /// The durable snapshots of these nodes end at such an index; 0 where there is none.
+    /// A bound on the last index of each node's durable snapshot; 0 if it has none.
     Snapshot(Comparison),
     /// The state machines of all honest live nodes record convictions of exactly these nodes.
     Convicted(#[serde(with = "forms::nodes_or_nobody")] Targets),
     /// A client that sent this operation got this answer.
     Told {
-        /// What it asked: `get x (lease)`.
+        /// The operation: `get x (lease)`.
         operation: String,
-        /// What it was told.
+        /// The answer.
         #[serde(rename = "*")]
         is: ExpectedAnswer,
     },
     /// A request that was answered before a quorum had it has this outcome.
     Early {
-        /// What was asked: `set x = 1`.
+        /// The operation: `set x = 1`.
         operation: String,
         /// The outcome.
         is: Fate,
     },
     /// A coverage counter satisfies this bound.
     Counted {
-        /// What: the name of a counter.
+        /// The counter's name.
         #[serde(deserialize_with = "forms::counter")]
         what: String,
-        /// How it compares.
+        /// The bound.
         #[serde(rename = "*")]
         is: Bound,
     },
 }
 
-/// What a client was told.
+/// A client's expected answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExpectedAnswer {
-    /// Nothing yet.
+    /// No answer yet.
     Nothing,
-    /// This, as people read it: `1 (by lease)`.
+    /// This answer, as displayed: `1 (by lease)`.
     #[serde(rename = "is")]
     Text(String),
     /// The operation has not happened and will not.
@@ -155,7 +155,7 @@ pub enum ExpectedAnswer {
 /// A bound on a number that each node has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// Which nodes; empty for the whole cluster.
+    /// The nodes; empty for the whole cluster.
     #[serde(default)]
     pub node: Targets,
     /// The bound.
@@ -163,21 +163,21 @@ pub struct Comparison {
     pub is: Bound,
 }
 
-/// How a number compares.
+/// A bound on a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Bound {
-    /// Equal to it.
+    /// Exactly this value.
     #[serde(rename = "is")]
     Exactly(u64),
-    /// Equal or above.
+    /// This value or more.
     AtLeast(u64),
-    /// Equal or below.
+    /// This value or less.
     AtMost(u64),
 }
 
 impl Bound {
-    /// Whether a number compares like that.
+    /// Whether a number satisfies the bound.
     #[must_use]
     pub fn fits(&self, found: u64) -> bool {
         match self {
@@ -188,7 +188,7 @@ impl Bound {
     }
 }
 
-/// Something that may be committed.
+/// An entry, named by its operation or its index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Commit {
     /// An entry with this operation.

@@ -25,14 +25,14 @@ pub const MAX_NODES: u32 = 99;
 /// Most clients that one run may have.
 pub const MAX_CLIENTS: u64 = 999;
 
-/// A run, written down.
+/// The description of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// What there is to see, in a sentence or two; may be empty.
+    /// A summary in a sentence or two; may be empty.
     pub about: String,
-    /// Which protocol runs.
+    /// The protocol.
     pub protocol: ProtocolName,
     /// The nodes, sorted.
     pub nodes: Vec<NodeId>,
@@ -52,26 +52,26 @@ pub struct Scenario {
     pub machine: MachineSetup,
     /// The protocol's settings.
     pub settings: Settings,
-    /// How nodes and clients sign, where they do.
+    /// The signature scheme, if the protocol signs.
     pub signer: Scheme,
     /// Per-node overrides, sorted: settings, disk, clock, and in Raft the initial state.
     pub own: Vec<NodeSetup>,
-    /// Up to this index, the logs that the run begins with are committed.
+    /// The initial logs are committed up to this index.
     pub committed: LogIndex,
     /// Rules that are switched off, sorted.
     pub rules_off: Vec<Rule>,
     /// The clients.
     pub clients: Vec<ClientSetup>,
-    /// What is done, in the order of time; equal times in the order of the document.
+    /// The steps, sorted by time. Steps with equal times keep the document's order.
     pub steps: Vec<Step>,
-    /// What is expected.
+    /// The expectations.
     pub expect: Vec<Expect>,
 }
 
-/// Something that is done to the run.
+/// One action in a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// When; the earliest time, where the step waits.
+    /// The step's time; its earliest time if it waits.
     pub at: Time,
     /// The number of events that precede the step, to order it within one microsecond. Interactive steps set this.
     pub after: Option<u64>,
@@ -80,33 +80,33 @@ pub struct Step {
     pub wait: Option<Wait>,
     /// Names for this step and later ones.
     pub bind: Vec<(String, Selector)>,
-    /// What it does; `None` if it only binds, waits or expects.
+    /// The command; `None` if the step only binds, waits or expects.
     pub command: Option<StepCommand>,
-    /// What must hold when it runs.
+    /// The facts that must hold when the step runs.
     pub expect: Vec<Fact>,
 }
 
-/// What a step waits for.
+/// The condition that a step waits for.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wait {
-    /// What has to happen; `None` where only time has to pass.
+    /// The trigger; `None` if the step waits only for its delay.
     pub trigger: Option<Trigger>,
     /// The timeout. The run fails if the trigger has not fired by then.
     pub within: Option<Span>,
-    /// How long after the trigger the step takes place.
+    /// The delay between the trigger and the step.
     pub delay: Span,
 }
 
-/// Something that happens in a run.
+/// An event that ends a wait.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Trigger {
-    /// All of this holds; it may hold already.
+    /// All these facts hold, possibly already.
     Facts(Vec<Fact>),
-    /// A message that fits is sent, or arrives.
+    /// A matching message is sent or arrives.
     Message {
-        /// Whether it has to arrive.
+        /// Whether the message must arrive.
         arrives: bool,
-        /// Which messages.
+        /// The pattern to match.
         pattern: Pattern,
     },
 }
@@ -120,7 +120,7 @@ pub enum Selector {
     Client(ClientId),
     /// The live leader of the highest term.
     Leader,
-    /// The leader, as protocols with views call it.
+    /// The leader, under its name in protocols with views.
     Primary,
     /// The live followers.
     Followers,
@@ -134,7 +134,7 @@ pub enum Selector {
     All,
     /// All nodes that the step does not name otherwise.
     Rest,
-    /// What an earlier step bound to this name.
+    /// The targets that an earlier step bound to this name.
     Bound(String),
 }
 

@@ -9,21 +9,21 @@ use quorumscope_core::types::Span;
 
 use crate::scenario::document::Scenario;
 
-/// The generator of these choices is a concern of its own.
+/// These choices have their own random stream.
 const CONCERN: u64 = 0x_0C0D;
 
-/// What was drawn for a seed.
+/// The choices drawn for a seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Kind {
     /// Zones, some of them preferred.
     pub(crate) zones: bool,
-    /// Leases, and then no clock that jumps.
+    /// Lease reads, which exclude clock jumps.
     pub(super) leases: bool,
     /// A node loses its disk, and another node takes its place.
     pub(super) loses_disk: bool,
-    /// A disk that hangs for ever once all else is calm.
+    /// A disk that hangs for ever once the other faults have ended.
     pub(super) hangs: bool,
-    /// What the log drives: in half of the runs the key-value store.
+    /// The state machine: the key-value store in half of the runs.
     machine: MachineKind,
     /// Sessions that expire soon.
     session_timeout: Option<Span>,
@@ -31,24 +31,24 @@ pub(crate) struct Kind {
     ttl: Option<(Span, Span)>,
     /// Clients that draw the class of each write.
     mixed: bool,
-    /// Which bounds on messages are narrow.
+    /// The message limits that are tight.
     pub(crate) limits: Limits,
-    /// What makes a snapshot.
+    /// The trigger for snapshots.
     pub(crate) snapshots: Cause,
 }
 
-/// Which bounds on messages are narrow.
+/// The message limits that are tight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limits {
-    /// Those in bytes, all of them: a command has some 20.
+    /// All limits in bytes. A command has about 20 bytes.
     Bytes,
-    /// Those in entries.
+    /// The limits in entries.
     Entries,
-    /// Those of one append: what waits goes in several.
+    /// The limits of one append, so that a backlog takes several appends.
     Append,
 }
 
-/// What makes a snapshot.
+/// The trigger for snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     Entries,
@@ -57,7 +57,7 @@ pub(crate) enum Cause {
 }
 
 impl Kind {
-    /// Draws for a seed.
+    /// Draws the choices for a seed.
     pub(super) fn of(seed: u64) -> Self {
         let mut rng = Rng::new(seed, CONCERN);
         let mut one_in = |many: u64| rng.below(many) == 0;
@@ -85,7 +85,7 @@ impl Kind {
         Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, limits, snapshots }
     }
 
-    /// Makes a run what was drawn.
+    /// Applies the choices to a scenario.
     pub(super) fn vary(&self, scenario: &mut Scenario) {
         scenario.machine.kind = self.machine;
         scenario.machine.session_timeout = self.session_timeout;

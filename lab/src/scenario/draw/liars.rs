@@ -11,7 +11,7 @@ use crate::adversary::Trick;
 use crate::scenario::document::{Links, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{Liars, Plan};
 
-/// The generator of liars is a concern of its own.
+/// Liars have their own random stream.
 const CONCERN: u64 = 0x_11A5;
 
 /// Most tricks of one liar.
@@ -52,13 +52,13 @@ pub(super) fn draw(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time) -> V
         .collect()
 }
 
-/// All of them are twins; half of the honest nodes make a quorum with them, and so does the other half.
+/// Makes all liars twins. Each half of the honest nodes forms a quorum with them.
 fn conspiracy(liars: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
     let (one, other) = honest.split_at(honest.len() / 2);
     let lie =
         |against| StepCommand::Byzantine { nodes: named(liars), tricks: vec![Trick::Twins.name().into()], against };
-    // One honest node alone cannot be parted from others.
+    // A single honest node cannot be split into two sides.
     let commands = match one.is_empty() {
         true => vec![lie(Vec::new())],
         false => {

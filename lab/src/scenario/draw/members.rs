@@ -10,17 +10,17 @@ use super::{Draw, crashed, reconfigure};
 use crate::scenario::document::{Change, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::Plan;
 
-/// The generator of changes of voters is a concern of its own.
+/// Changes of voters have their own random stream.
 const CONCERN: u64 = 0x_E70C;
 
-/// Whether voters change in this seed's run, where its protocol has epochs.
+/// Whether voters change in this seed's run, if its protocol has epochs.
 pub(super) fn swaps(seed: u64) -> bool {
     Rng::new(seed, CONCERN).below(2) == 0
 }
 
-/// A voter loses its vote to the node outside, and gets it back, as often as the plan says: in about half of the seeds
-/// with liars one of them. Each is asked three times, as the first time may come amid a fault; what was meant for an epoch
-/// that has ended changes nothing.
+/// The spare node replaces a voter, and the voter returns, as often as the plan says. In about half of the seeds with
+/// liars, that voter is a liar. Each request is sent three times, because a fault may lose the first. A request for an
+/// epoch that has ended has no effect.
 pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, liars: &[Step]) -> Vec<Step> {
     let mut rng = Rng::new(seed, CONCERN);
     let _ = rng.below(2);
@@ -58,7 +58,7 @@ pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, li
 
 impl Draw<'_> {
     /// The first node that lost its disk is removed, and a node that was never a member takes its place (thesis §4.4).
-    /// All of it is asked again, as the first time may come amid a fault.
+    /// Each request is repeated, because a fault may lose the first.
     pub(super) fn replacement(&mut self, spare: NodeId) {
         let lost = vec![Selector::Bound(crashed(0))];
         let restarts = Some(StepCommand::Restart(lost.clone()));
@@ -104,7 +104,7 @@ impl Draw<'_> {
         }
     }
 
-    /// One or two nodes leave, and observe the others for a while; some of it is asked twice.
+    /// One or two nodes leave and then observe for a while. Some requests are sent twice.
     pub(super) fn observers(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.observers } else { 0 };
         for number in 0..count {
@@ -126,8 +126,8 @@ impl Draw<'_> {
         }
     }
 
-    /// A node outside subscribes, leaves, and subscribes to something else; it crashes meanwhile, and stays after the
-    /// last time. All of it is asked again, as the first time may come amid a fault.
+    /// A spare node joins as an edge, crashes, restarts and leaves, with newly drawn keys in each round. It stays after
+    /// the last round. Each request is repeated, because a fault may lose the first.
     pub(super) fn edges(&mut self, edge: NodeId) {
         let count = self.plan.edges;
         let node = vec![Selector::Node(edge)];
@@ -154,7 +154,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Two nodes where enough stay behind, seldom the same one twice.
+    /// Draws one node, or two if enough remain and the plan allows it.
     fn one_or_two(&mut self) -> Vec<Selector> {
         let mut node = vec![Selector::Node(self.node())];
         let other = Selector::Node(self.node());

@@ -28,13 +28,13 @@ use super::profile::{Liars, Plan};
 use crate::protocols::Feature;
 use crate::sim::{ClientSetup, HANGS, Network, Workload};
 
-/// The generator of faults is a concern of its own.
+/// Faults have their own random stream.
 const CONCERN: u64 = 0x_FA17;
 
-/// How long a disk hangs that works again: up to many of the usual election timeouts.
+/// The duration of a temporary disk hang: up to many default election timeouts.
 const HANG_TIME: (Span, Span) = (Span::from_millis(200), Span::from_millis(5_000));
 
-/// Writes a scenario out: the same arguments always give the same one.
+/// Generates a scenario. The same arguments always give the same one.
 #[must_use]
 pub fn generate(
     protocol: ProtocolName,
@@ -144,7 +144,7 @@ fn settle_hanging(plan: Plan, protocol: ProtocolName, nodes: u32, drawn: &Kind) 
     Plan { changes: 0, observers: 0, lost_disks: 0, epochs: 0, ..plan }
 }
 
-/// Leases where they can hold: with check-quorum, and without clocks that jump.
+/// Keeps lease reads only if leases are safe: with check-quorum, and without clock jumps.
 fn settle_leases(mut plan: Plan, protocol: ProtocolName, drawn: &Kind) -> Plan {
     let has_leases = plan.settings.sweep(protocol).has_leases();
     let by_lease = plan.reads.contains(&Some(ReadHow::Lease));
@@ -186,7 +186,7 @@ fn clients(plan: &Plan) -> Vec<ClientSetup> {
         .collect()
 }
 
-/// What is asked once the faults have ended, the first and the second time.
+/// The first or second command that is proposed after the faults have ended.
 fn asked_in_calm(machine: MachineKind, number: u64) -> AnyCommand {
     let text = match (machine, number) {
         (MachineKind::Kv, _) => String::new(),
@@ -203,7 +203,7 @@ fn reconfigure(change: Change) -> StepCommand {
     StepCommand::Reconfigure { node: Selector::Foremost, change }
 }
 
-/// What the victim of a crash is bound to.
+/// The name that a crash binds its victim to.
 fn crashed(number: u32) -> String {
     format!("crashed-{}", number + 1)
 }
@@ -244,7 +244,7 @@ impl Draw<'_> {
         usize::try_from(chosen).ok().and_then(|chosen| self.nodes.get(chosen)).copied().unwrap_or(NodeId(1))
     }
 
-    /// The leader, or one drawn blindly.
+    /// The leader, or a random node.
     fn target(&mut self) -> Selector {
         if self.at_leader() { Selector::Foremost } else { Selector::Node(self.node()) }
     }
@@ -255,7 +255,7 @@ impl Draw<'_> {
         self.rng.below(100) < self.plan.at_leader_percent && self.nodes.len() > 1
     }
 
-    /// The part of the faulty time for fault `number` of `count`, so that equal faults do not overlap.
+    /// The time window of fault `number` of `count`. Faults of one kind do not overlap.
     fn window(&mut self, number: u32, count: u32, length: (Span, Span)) -> (Time, Time) {
         let slot = (self.calm - self.from).0 / u64::from(count.max(1));
         let begin = self.from.0 + slot * u64::from(number);
@@ -268,7 +268,7 @@ impl Draw<'_> {
         self.steps.push(Step::new(at, command));
     }
 
-    /// Crashes with restarts, one after the other. The disk of the node is slow before, so that writes are lost.
+    /// Draws crashes with restarts, one after the other. The victim's disk slows down first, so that writes are lost.
     fn crashes(&mut self) {
         let Plan { crashes, pauses, .. } = *self.plan;
         for number in 0..crashes {
@@ -289,7 +289,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Nodes that stop reacting and go on, between crashes: one that crashed cannot go on.
+    /// Draws pauses. They lie between the crashes, because a crashed node cannot resume.
     fn pauses(&mut self) {
         let Plan { crashes, pauses, .. } = *self.plan;
         for number in 0..pauses {
@@ -302,12 +302,12 @@ impl Draw<'_> {
         }
     }
 
-    /// Partitions and cuts in one direction, one after the other: a partition replaces all cuts.
+    /// Draws partitions and one-way cuts, one after the other, because a partition replaces all cuts.
     fn cuts(&mut self) {
         let count = self.plan.partitions + self.plan.one_way_cuts;
         for number in 0..count {
             let (cut, mend) = self.window(number, count, self.plan.cut_time);
-            // One way first every second time, so that both kinds meet early and late crashes.
+            // The two kinds alternate, so that both overlap with early and late crashes.
             let one_way = number % 2 == 1 && number / 2 < self.plan.one_way_cuts
                 || number >= 2 * self.plan.partitions.min(self.plan.one_way_cuts)
                     && self.plan.partitions < self.plan.one_way_cuts;
@@ -331,7 +331,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Some nodes, but not all: half of the time less than half of them with the leader among them.
+    /// Draws one side of a partition: at most half of the nodes, with the leader if the fault targets it.
     fn group(&mut self) -> Vec<Selector> {
         let most = (self.nodes.len() as u64 / 2).max(1);
         let size = 1 + self.rng.below(most);
@@ -342,14 +342,14 @@ impl Draw<'_> {
             group.push(Selector::Node(pool.swap_remove(place)));
         }
         if self.at_leader() {
-            // `rest` must match a node: the leader takes a place and does not add one.
+            // `rest` must match a node, so the leader replaces one of the group.
             group.pop();
             group.push(Selector::Foremost);
         }
         group
     }
 
-    /// Slow disks, clocks, timers that fire out of turn.
+    /// Draws slow disks, clock faults, timeouts and transfers.
     fn conditions(&mut self) {
         let plan = self.plan;
         for number in 0..plan.slow_disks {
@@ -382,7 +382,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Disks that stop in the midst of a sync, and work again after a while or never.
+    /// Draws disks that hang during a sync, for a while or for ever.
     fn hanging_disks(&mut self) {
         let plan = self.plan;
         for number in 0..plan.hung_disks {
@@ -395,7 +395,7 @@ impl Draw<'_> {
         }
     }
 
-    /// One disk stops. Returns whose.
+    /// Hangs one disk and returns its node.
     fn hang(&mut self, at: Time, number: u32) -> Vec<Selector> {
         let name = format!("hung-{}", number + 1);
         let (node, bind) = (vec![Selector::Bound(name.clone())], vec![(name, self.target())]);
@@ -404,7 +404,7 @@ impl Draw<'_> {
         node
     }
 
-    /// All faults end, and two requests ask whether the cluster works.
+    /// Ends all faults, and sends two requests that test progress.
     fn calm(&mut self) {
         let calm = self.calm;
         if self.plan.drop_ppm > 0 {

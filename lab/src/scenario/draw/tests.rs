@@ -1,4 +1,4 @@
-//! What drawn runs promise to whoever explores with them.
+//! Tests of generated scenarios.
 
 use super::*;
 use crate::protocols::raft::setup::Settings;
@@ -84,7 +84,7 @@ fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_th
         let scenario = heavy(seed);
         let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
         let loses = scenario.steps.iter().filter(|step| lost(step)).count();
-        // Where a disk hangs for ever, nobody loses one too: too few would be left to vote.
+        // If a disk hangs for ever, no node loses its disk: too few voters would remain.
         let drawn = Kind::of(seed);
         let loses_disk = drawn.loses_disk && !drawn.hangs;
         assert_eq!((loses, scenario.nodes.len()), (usize::from(loses_disk), 6));

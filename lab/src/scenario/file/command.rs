@@ -1,4 +1,4 @@
-//! How is a command written in a step?
+//! The TOML form of a step's command.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::any::AnyCommand;

@@ -1,4 +1,4 @@
-//! How does serde read a [`Value`]?
+//! A serde deserializer for [`Value`].
 //!
 //! The `toml` crate's own deserializer cannot check a name against the scenario, and it reads rates as floats. This one
 //! follows the conventions that the parent module lists.
@@ -93,7 +93,7 @@ impl<'de> de::SeqAccess<'de> for Items<'_> {
     }
 }
 
-/// The fields of a struct that are still to read, the next one last.
+/// The struct's remaining fields, in reverse order.
 struct Fields<'a>(Vec<(&'static str, Value<'a>)>);
 
 impl<'a> Fields<'a> {

@@ -24,7 +24,7 @@ use crate::scenario::{
 /// No convicted node, or no vote.
 pub(crate) const NOBODY: &str = "nobody";
 
-/// Checks a value against a form. Returns a number if that says all; otherwise serde reads the value.
+/// Checks a value against a form. Returns a number if that represents the value; otherwise serde reads the value.
 pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
     let (names, toml) = (value.names, value.toml());
     let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
@@ -62,7 +62,7 @@ pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> 
     })
 }
 
-/// What a form has read.
+/// The result of reading a form.
 enum Checked<T> {
     Number(u64),
     Value(T),
@@ -270,7 +270,7 @@ impl Serialize for Selector {
     }
 }
 
-/// What a state machine holds under a key.
+/// A key's value in a state machine.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Stored {

@@ -1,4 +1,4 @@
-//! Which `byzantine` steps can have no effect?
+//! Refuses `byzantine` steps that can have no effect.
 //!
 //! The reader refuses a trick of another protocol, victims that no trick targets, and a liar without a vote. The
 //! simulator checks selectors such as `leader` when the step runs (`sim::fault::liar`).

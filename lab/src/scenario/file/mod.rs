@@ -1,4 +1,4 @@
-//! How does a scenario become TOML, and back?
+//! Reads and writes scenarios as TOML.
 //!
 //! Commands and facts derive their form with serde; `de` and `ser` connect serde to the text. `setup` and `steps` read
 //! the outer tables key by key, because each defines names that later keys use. The reader checks every key, name and

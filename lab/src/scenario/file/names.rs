@@ -1,4 +1,4 @@
-//! Which nodes, clients and bound names may a scenario file use?
+//! The nodes, clients and bound names that a scenario file may use.
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::types::{ClientId, NodeId};
@@ -12,9 +12,9 @@ pub(super) struct Names {
     pub(super) machine: MachineKind,
     pub(super) nodes: Vec<NodeId>,
     clients: Vec<ClientId>,
-    /// What the steps so far have bound.
+    /// The names that the steps so far have bound.
     pub(super) bound: Vec<String>,
-    /// What any step binds.
+    /// The names that any step binds.
     pub(super) bound_anywhere: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! How does serde write a value as one line of TOML?
+//! A serde serializer that writes a value as one line of TOML.
 //!
 //! The `toml` crate's serializer would spread a step over several tables. Here an empty text stands for a value that is
 //! left out.

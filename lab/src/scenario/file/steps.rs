@@ -1,4 +1,4 @@
-//! How are `[[step]]` and `[[expect]]` read?
+//! Parsing of `[[step]]` and `[[expect]]`.
 
 use quorumscope_core::types::{Span, Term, Time};
 use serde::Deserialize as _;
@@ -92,7 +92,7 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
 }
 
-/// The one thing that a step does.
+/// Reads a step's single command or expectation.
 fn body(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
     match table.present(keys)[..] {
         [] if !table.present(&["bind", "when", "after"]).is_empty() => {}

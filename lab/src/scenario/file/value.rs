@@ -1,4 +1,4 @@
-//! How does an error in a scenario file find its line and its key?
+//! Values of a scenario file, with the line and key for their errors.
 //!
 //! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and the
 //! names that are valid there.
@@ -14,7 +14,7 @@ use crate::scenario::{MAX_NODES, units};
 use crate::sim::MAX_RATE_PPM;
 use crate::suggest::unknown;
 
-/// What is wrong, and at which byte of the text.
+/// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(super) struct Error {
@@ -28,7 +28,7 @@ pub(super) type Result<T> = core::result::Result<T, Error>;
 #[derive(Clone, Copy)]
 pub(super) struct Value<'a> {
     pub(super) tree: &'a Spanned<DeValue<'a>>,
-    /// What errors call it: its key, or a description of a table.
+    /// Its name in errors: its key, or a description of a table.
     pub(super) name: &'a str,
     pub(super) names: &'a Names,
     /// The keys of this table that an enclosing type reads.
@@ -130,7 +130,7 @@ impl<'a> Value<'a> {
         self.toml().as_str().ok_or_else(|| self.expected("a text in quotes"))
     }
 
-    /// A text, parsed.
+    /// Parses a string value.
     pub(super) fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
         parse(self.text()?).map_err(|message| self.error(&message))
     }

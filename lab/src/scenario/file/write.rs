@@ -1,7 +1,7 @@
-//! How is a scenario written as TOML?
+//! Writes a scenario as TOML.
 //!
-//! In one canonical form: reading the text gives the same scenario again. Defaults are left out, so that a file shows
-//! what is special about it.
+//! The form is canonical: reading the text gives the same scenario again. Defaults are left out, so that a file shows
+//! only its own settings.
 
 use quorumscope_core::types::{NodeId, Span, Time};
 

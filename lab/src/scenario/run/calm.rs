@@ -1,7 +1,6 @@
 //! The end of the faults, and the deadline for progress after it.
 //!
-//! Calm begins once the last step that disturbs is over. How progress is judged
-//! is in `check::liveness`.
+//! The calm begins when the last fault ends. `check::liveness` judges progress.
 
 use quorumscope_core::types::{Span, Time};
 
@@ -10,7 +9,7 @@ use crate::scenario::act::pattern_of;
 use crate::scenario::document::{Scenario, Step, StepCommand};
 use crate::sim::TRUE_RATE_PPM;
 
-/// The bound for a cluster whose nodes may lie.
+/// The liveness bound for a Byzantine protocol.
 fn byzantine_within(scenario: &Scenario, view_timer: Span) -> Span {
     let nodes = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
     let retry = scenario.clients.iter().map(|client| client.timeout).max().unwrap_or_default();
@@ -18,8 +17,8 @@ fn byzantine_within(scenario: &Scenario, view_timer: Span) -> Span {
     byzantine_bound(nodes, view_timer, retry, latencies.max().unwrap_or_default())
 }
 
-/// The calm after the last step that disturbs, with the longest election timeout of any node on the slowest clock. Of a
-/// step that waits only the earliest time is known here.
+/// The calm after the last fault. Its bound uses the longest election timeout of any node, on the slowest clock. For a
+/// step that waits, only its earliest time is known here.
 pub(super) fn calm(scenario: &Scenario) -> Calm {
     let disturbed = |step: &Step| step.command.as_ref().and_then(|command| disturbs(command, step.at));
     let begins = scenario.steps.iter().filter_map(disturbed).max().unwrap_or_default();
@@ -41,7 +40,7 @@ pub(super) fn calm(scenario: &Scenario) -> Calm {
     Calm { begins, within: settings.liveness_bound(usual), hand_over }
 }
 
-/// When the fault ends that a command starts `at` this time; `None` if it is no fault.
+/// The end of the fault that a command starts at `at`; `None` if the command is not a fault.
 pub(super) fn disturbs(command: &StepCommand, at: Time) -> Option<Time> {
     match command {
         StepCommand::Propose { .. }

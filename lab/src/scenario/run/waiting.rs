@@ -1,4 +1,4 @@
-//! When does a step that waits for something take place?
+//! Steps that wait for a condition.
 //!
 //! A step starts to wait after the previous step, or at its own time if it has one. The run checks its condition after
 //! every event, against states and messages but never notes. The step runs at that instant, or after its delay, before
@@ -17,34 +17,34 @@ use crate::sim::MessageEvent;
 /// A step that waits.
 #[derive(Clone)]
 pub(super) struct Waiting {
-    /// Its place in the list.
+    /// Its index in the scenario's steps.
     place: usize,
     since: Time,
-    /// When that happened which it waits for.
+    /// When its trigger fired.
     came: Option<Time>,
 }
 
-/// Whether a step wants to know which messages pass.
+/// Whether a step needs to observe messages.
 pub(super) fn listens(step: &Step) -> bool {
     let waits = matches!(&step.wait, Some(Wait { trigger: Some(Trigger::Message { .. }), .. }));
     waits || step.command.as_ref().and_then(pattern_of).is_some_and(|(pattern, _)| pattern.lasting.is_some())
 }
 
 impl Run {
-    /// When the first of the waiting steps takes place, or has waited too long, and its place among them.
+    /// The earliest time at which a waiting step runs or times out, and its index among the waiting steps.
     pub(super) fn next_waiting(&self) -> Option<(Time, usize)> {
         let until = |waiting: &Waiting| {
             let wait = self.scenario.steps.get(waiting.place)?.wait.as_ref()?;
             match waiting.came {
                 Some(came) => Some(came + wait.delay),
-                // In the last instant it may still happen.
+                // The trigger may still fire in the last instant.
                 None => wait.within.map(|within| Time((waiting.since + within).0.saturating_add(1))),
             }
         };
         self.waiting.iter().enumerate().filter_map(|(place, waiting)| Some((until(waiting)?, place))).min()
     }
 
-    /// The next step of the list takes place, or begins to wait.
+    /// Runs the next step, or starts its wait.
     pub(super) fn take_turn(&mut self, at: Time) {
         self.simulation.reach(at);
         let place = self.next;
@@ -58,7 +58,7 @@ impl Run {
         }
     }
 
-    /// A step that waits takes place now, or has waited too long.
+    /// Ends a step's wait: runs the step, or fails it if it has timed out.
     pub(super) fn stop_waiting(&mut self, waiting: usize, at: Time) {
         self.simulation.reach(at);
         let Waiting { place, came, .. } = self.waiting.remove(waiting);
@@ -71,7 +71,7 @@ impl Run {
         self.go_on_after(place);
     }
 
-    /// The run ends, and these steps wait still.
+    /// Fails the steps that still wait at the end of the run.
     pub(super) fn give_up_waiting(&mut self) {
         for Waiting { place, came, .. } in core::mem::take(&mut self.waiting) {
             let missed = match came {
@@ -84,7 +84,7 @@ impl Run {
         }
     }
 
-    /// What a step has waited for in vain.
+    /// Describes the trigger that did not fire.
     fn missed(&self, place: usize) -> String {
         let trigger = self.scenario.steps.get(place).and_then(|step| step.wait.as_ref()?.trigger.as_ref());
         match trigger {
@@ -124,8 +124,7 @@ impl Run {
         }
     }
 
-    /// After everything that happens: treats messages that lasting patterns mean, and carries out the steps that have
-    /// waited for this.
+    /// Runs after every event: applies the lasting patterns, and runs the steps whose triggers have fired.
     pub(super) fn look(&mut self) {
         loop {
             let passing = self.simulation.take_passing();
@@ -151,7 +150,7 @@ impl Run {
     }
 }
 
-/// Whether that has happened which a step waits for.
+/// Whether a step's trigger has fired.
 fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[MessageEvent]) -> bool {
     match &wait.trigger {
         None => true,

@@ -1,4 +1,4 @@
-//! Which votes has each node seen?
+//! The votes that each node has seen.
 //!
 //! A protocol draws its board with one of three shapes: a [`Grid`] for each replica, one [`Tree`] of blocks, or one
 //! [`Table`] of nodes and log positions. The shapes name no protocol.
@@ -13,16 +13,16 @@ use crate::view::{Liveness, NodeView, View};
 pub enum Board {
     /// One grid per replica, in node order.
     Grids(Vec<Grid>),
-    /// What all replicas hold of one tree.
+    /// The block tree, merged from all replicas.
     Tree(Tree),
-    /// What each node holds for each log position.
+    /// Each node's value for each log position.
     Table(Table),
 }
 
 /// Nodes by log positions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
-    /// How to read it.
+    /// The legend.
     pub key: &'static str,
     /// The positions, oldest first.
     pub columns: Vec<Heading>,
@@ -37,7 +37,7 @@ pub struct Heading {
     pub label: String,
     /// A short description of its state in the whole cluster.
     pub state: String,
-    /// How far it has come.
+    /// The position's progress.
     pub reached: Reached,
 }
 
@@ -46,20 +46,20 @@ pub struct Heading {
 pub struct Row {
     /// The node.
     pub node: NodeId,
-    /// Whether it runs.
+    /// Whether the node runs.
     pub up: bool,
-    /// What holds for all of its cells.
+    /// A note on the whole row.
     pub note: String,
     /// One cell for each column.
     pub cells: Vec<Cell>,
 }
 
-/// What one node holds for one position.
+/// One node's value for one position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cell {
-    /// A few letters; empty if it holds nothing.
+    /// A short label; empty if the node holds no value.
     pub text: String,
-    /// The same in full.
+    /// The full description.
     pub words: String,
     /// The term that gives the hue.
     pub term: Option<Term>,
@@ -67,50 +67,50 @@ pub struct Cell {
     pub reached: Reached,
 }
 
-/// What one replica has heard.
+/// The votes that one replica has received.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grid {
-    /// Whose.
+    /// The replica.
     pub node: NodeId,
     /// Whether it runs.
     pub up: bool,
     /// Its view.
     pub term: Term,
-    /// What it does.
+    /// Its current activity.
     pub words: String,
     /// Whether it is a voter. A non-voter is asked for no votes.
     pub votes: bool,
-    /// Who votes: a row each.
+    /// The voters, one per row.
     pub rows: Vec<NodeId>,
-    /// What is asked of the voters, oldest first.
+    /// The subjects of votes, oldest first.
     pub groups: Vec<Group>,
 }
 
 /// One subject of votes, with its steps.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Group {
-    /// A short name, the same for the same thing at all replicas.
+    /// A short name, equal at all replicas for one subject.
     pub label: String,
-    /// What it is and how far it has come.
+    /// The subject and its progress, as text.
     pub words: String,
     /// The digest of its batch, if known. A vote counts for one digest.
     pub hash: Option<Hash256>,
     /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.
     pub batch: Option<char>,
-    /// How far it has come.
+    /// The subject's progress.
     pub reached: Reached,
     /// Its steps.
     pub columns: Vec<Column>,
 }
 
-/// How far something has come at one replica.
+/// The progress of a vote at one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
     /// It waits for its first quorum.
     Open,
     /// The first quorum has voted.
     Half,
-    /// It cannot be undone any more.
+    /// The decision is final.
     Done,
 }
 
@@ -119,25 +119,25 @@ pub enum Reached {
 pub struct Column {
     /// A letter or two.
     pub letter: &'static str,
-    /// The paper's name.
+    /// The step's name in the paper.
     pub name: &'static str,
     /// One mark per row.
     pub marks: Vec<Mark>,
-    /// How many of those make a quorum.
+    /// The number of votes in a quorum.
     pub needed: u32,
-    /// Whether they do.
+    /// Whether the step has its quorum.
     pub full: bool,
 }
 
 impl Column {
-    /// A step in which these voters have voted, and the others are awaited.
+    /// A step in which the voters in `by` have voted and the others have not yet.
     pub(crate) fn of(letter: &'static str, name: &'static str, voters: &[NodeId], by: &[NodeId], needed: u32) -> Self {
         let marks = voters.iter().map(heard_of(by)).collect();
         let full = voters.iter().filter(|voter| by.contains(voter)).count() >= needed as usize;
         Self { letter, name, marks, needed, full }
     }
 
-    /// How many have voted.
+    /// The number of votes received.
     #[must_use]
     pub fn heard(&self) -> usize {
         self.marks.iter().filter(|mark| matches!(mark, Mark::Heard | Mark::Counts)).count()
@@ -147,17 +147,17 @@ impl Column {
 /// One voter's vote in one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// None is expected.
+    /// No vote is expected.
     Never,
-    /// It is expected, and has not come.
+    /// The vote is expected and has not arrived.
     Awaited,
-    /// It has come.
+    /// The vote has arrived.
     Heard,
     /// The voter's vote in the previous step also counts for this one.
     Counts,
 }
 
-/// Whether a voter is among those that have voted.
+/// Marks the voters in `by` as heard.
 pub(crate) fn heard_of(by: &[NodeId]) -> impl Fn(&NodeId) -> Mark {
     |voter| if by.contains(voter) { Mark::Heard } else { Mark::Awaited }
 }
@@ -172,7 +172,7 @@ pub struct Tree {
 /// One block.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
-    /// Its view, as the whole cluster counts it.
+    /// Its view, counted across epochs.
     pub term: Term,
     /// Its index among the blocks of its view. More than one block in a view is equivocation.
     pub twin: u32,
@@ -184,9 +184,9 @@ pub struct Block {
     pub certified: bool,
     /// The replicas that have committed it.
     pub committed: Vec<NodeId>,
-    /// Who is locked on it.
+    /// The replicas that are locked on it.
     pub locked: Vec<NodeId>,
-    /// Whose highest certificate is for it.
+    /// The replicas whose highest certificate is for it.
     pub high: Vec<NodeId>,
     /// All of this as text.
     pub words: String,

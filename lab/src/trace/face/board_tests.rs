@@ -1,4 +1,4 @@
-//! Does the board show what replicas have heard, and nothing else?
+//! Tests that the board shows exactly the votes that replicas have received.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::record::Endpoint;
@@ -204,7 +204,7 @@ fn raft_has_no_board_for_its_log_says_all() {
 const LIARS: &str = include_str!("../../../../tests/scenarios/pbft-two-liars.toml");
 const STANDBY: &str = include_str!("../../../../tests/scenarios/hotstuff-members.toml");
 
-/// The letters at a place: for each replica that holds something there, what it holds and under which letter.
+/// The position, replica, digest and letter of every batch on the board.
 fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {
     let grids = grids(view);
     let of = |grid: &Grid| {
@@ -218,7 +218,7 @@ fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {
 #[test]
 fn different_batches_at_one_place_have_different_letters_and_equal_ones_none() {
     let hybrid = LIARS.replace("protocol = \"pbft\"", "protocol = \"hybrid\"");
-    // What the scenario expects is PBFT's story.
+    // The scenario's expectations hold only for PBFT.
     let hybrid = hybrid.split("[[expect]]").next().expect("there is a part before").to_owned();
     for toml in [LIARS, hybrid.as_str()] {
         let mut apart = 0;

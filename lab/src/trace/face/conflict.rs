@@ -9,25 +9,25 @@ use super::entries::entry;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-/// A place at which honest nodes have committed different entries.
+/// A log index at which honest nodes have committed different entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Which.
+    /// The index.
     pub index: LogIndex,
-    /// The entries and their holders; empty where nothing but the log times of entries differs.
+    /// The entries and their holders; empty if the entries differ only in log time.
     pub sides: Vec<Side>,
-    /// All of that, as a sentence.
+    /// The conflict as a sentence.
     pub words: String,
 }
 
-/// What some nodes hold at a place.
+/// An entry and its holders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Side {
-    /// The entry in a few letters.
+    /// The entry's short label.
     pub label: String,
-    /// The entry.
+    /// The entry in full.
     pub text: String,
-    /// Who holds it.
+    /// The nodes that hold it.
     pub nodes: Vec<NodeId>,
 }
 

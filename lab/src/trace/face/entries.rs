@@ -1,4 +1,4 @@
-//! How does an entry of a log look?
+//! Display data for log entries.
 //!
 //! Each entry gets a short label and a full description, decoded from its payload. `outcomes` describes the client's
 //! result.
@@ -11,10 +11,10 @@ use quorumscope_core::replica::epoch::change;
 
 use crate::text::text;
 
-/// Longest short label of an entry, in characters: what a log cell can show.
+/// Longest short label of an entry, in characters. It fits a log cell.
 const MAX_LABEL: usize = 10;
 
-/// What an entry is for.
+/// The purpose of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EntryClass {
     /// A client's operation.
@@ -23,16 +23,16 @@ pub enum EntryClass {
     Session,
     /// Changes the members.
     Configuration,
-    /// A new leader's first entry, or one that lets log time pass.
+    /// A new leader's first entry, or one that advances log time.
     NoOp,
 }
 
 /// An entry as it is drawn and inspected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryFace {
-    /// What it is for.
+    /// The entry's purpose.
     pub class: EntryClass,
-    /// Fits a log cell: `x=1`.
+    /// A label that fits a log cell: `x=1`.
     pub label: String,
     /// The full description.
     pub text: String,

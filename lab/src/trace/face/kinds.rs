@@ -1,4 +1,4 @@
-//! Which shape, letter and name has each kind of message?
+//! The shape, letter and name of each kind of message.
 //!
 //! A kind stands for a purpose, so that protocols can share it. A protocol adds kinds with [`MessageKind::Own`].
 
@@ -30,7 +30,7 @@ pub(crate) enum Style {
 
 macro_rules! kinds {
     ($($kind:ident: $shape:ident, $letter:literal, $style:ident, $words:literal, $help:literal;)+) => {
-        /// What a message is for, in the order of a legend.
+        /// The purpose of a message, in legend order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum MessageKind {
             $(#[doc = $help] $kind,)+
@@ -103,7 +103,7 @@ pub enum Shape {
     Block,
 }
 
-/// What a reply says, in one sign.
+/// A reply's outcome, as one sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sign {
     /// Yes.
@@ -129,25 +129,25 @@ impl Sign {
 /// A message as it is drawn and inspected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageFace {
-    /// What it is for.
+    /// The message's purpose.
     pub kind: MessageKind,
     /// Its outline.
     pub shape: Shape,
-    /// Its letter; empty for heartbeats. A sign, where there is one, takes the letter's place.
+    /// Its letter; empty for heartbeats. A sign, if any, replaces the letter.
     pub letter: &'static str,
     /// Filled for requests, hollow for replies and heartbeats.
     pub filled: bool,
-    /// What a reply says.
+    /// The outcome, if this is a reply.
     pub sign: Option<Sign>,
     /// The term that gives the hue; `None` for clients.
     pub term: Option<Term>,
-    /// What it votes on, or proposes to vote on.
+    /// The subject of a vote or a proposal.
     pub subject: Option<Subject>,
-    /// `AppendEntries 3–5`.
+    /// Its name: `AppendEntries 3–5`.
     pub name: String,
     /// Its fields under the paper's names.
     pub fields: Vec<(&'static str, String)>,
-    /// What the sender tells the receiver: a template over `{from}`, `{to}`, `{name}` and the fields.
+    /// The message as a sentence: a template over `{from}`, `{to}`, `{name}` and the fields.
     pub(crate) says: String,
 }
 

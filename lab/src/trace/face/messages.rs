@@ -1,6 +1,6 @@
-//! How does a message in flight look?
+//! Display data for messages in flight.
 //!
-//! Messages of clients are here. Each protocol has its own in its module `messages`.
+//! This module covers client messages. Each protocol covers its own in its module `messages`.
 
 use quorumscope_core::few;
 
@@ -24,7 +24,7 @@ pub fn message(content: &Content) -> MessageFace {
     }
 }
 
-/// The kinds of messages that are on their way now, each once, in a legend's order.
+/// The distinct kinds of the messages in flight, in legend order.
 #[must_use]
 pub fn legend(view: &View) -> Vec<MessageKind> {
     few::distinct(view.messages.values().map(|message| self::message(&message.content).kind))

@@ -1,4 +1,4 @@
-//! How does a node look, and what is it called?
+//! Display data and labels for nodes.
 //!
 //! Role and liveness determine the ring and the label. Membership, from `members`, adds to the label.
 
@@ -24,7 +24,7 @@ pub enum Ring {
     Crowned,
     /// Learner, observer or edge: a smaller hollow circle.
     Small,
-    /// Does not react, but holds its memory.
+    /// Paused: it does not react, but keeps its memory.
     Paused,
     /// Down: grey with a cross.
     Crossed,
@@ -42,12 +42,12 @@ pub struct RoleFace {
 }
 
 impl RoleFace {
-    /// The same node where it has forgotten what it promised.
+    /// The look of a node that has lost its disk, and so its promises.
     pub(crate) fn with_new_disk(self) -> Self {
         Self { ring: Ring::Small, words: "new disk, no vote", ..self }
     }
 
-    /// The same node once its view is over and it has not heard so.
+    /// The look of a leader that does not know yet that its view is over.
     pub(crate) fn left_behind(self, words: &'static str) -> Self {
         Self { ring: Ring::Plain, words, ..self }
     }
@@ -78,7 +78,7 @@ pub fn standing(look: RoleFace, part: Part) -> String {
     match (look.ring, part) {
         (Ring::Small, Part::StandsBy) => "stands by, no vote".into(),
         (Ring::Small, Part::Retired) => "retired, no vote".into(),
-        // Who is down or behind does not know it.
+        // A node that is down or lags does not know this yet.
         (_, Part::Retired) => text!("{role}, retired", role = look.words),
         (_, Part::StandsBy) => text!("{role}, no vote", role = look.words),
         (Ring::Crossed | Ring::Paused, _) | (_, Part::Voter | Part::Learner | Part::Observer | Part::Edge) => {
@@ -94,7 +94,7 @@ pub fn standing(look: RoleFace, part: Part) -> String {
     }
 }
 
-/// A node's role for narrow places: [`standing`] without the remark that it has no vote.
+/// A node's role for narrow layouts: [`standing`] without the remark that it has no vote.
 #[must_use]
 pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
     let look = view.role_face(node);
@@ -187,14 +187,14 @@ pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     }
 }
 
-/// Who lies, and how many may.
+/// The Byzantine voters of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Liars {
-    /// Those who lie.
+    /// The voters that lie.
     pub nodes: Vec<NodeId>,
     /// Whether they exceed f, which voids the protocol's guarantees.
     pub too_many: bool,
-    /// All of that, as a sentence.
+    /// The liars and the bound, as a sentence.
     pub words: String,
 }
 
@@ -221,7 +221,7 @@ pub fn liars(view: &View) -> Option<Liars> {
     Some(Liars { nodes, too_many, words })
 }
 
-/// What a part is called.
+/// The label of a part.
 #[must_use]
 pub fn part_words(part: Part) -> &'static str {
     match part {
@@ -243,7 +243,7 @@ pub fn members(members: &Membership) -> String {
     crate::text::members(members)
 }
 
-/// What a timer is called.
+/// The label of a timer.
 #[must_use]
 pub fn timer_words(kind: TimerKind) -> &'static str {
     match kind {

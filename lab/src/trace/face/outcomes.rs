@@ -1,7 +1,6 @@
-//! What does a client know of its operation?
+//! Display data for the outcomes of client operations.
 //!
-//! An answer becomes a sign (yes, no, unknown) and a word. How the answer
-//! looks on its way is in `messages`.
+//! An answer becomes a sign (yes, no, unknown) and a word. `messages` draws the answer in flight.
 
 use quorumscope_core::machine::kv::Answer;
 use quorumscope_core::machine::session::SessionAnswer;
@@ -13,12 +12,12 @@ use super::kinds::Sign;
 use crate::text::{Recorded, text};
 use crate::view::OperationView;
 
-/// What a client knows of an operation.
+/// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeFace {
     /// Yes, no, or unknown.
     pub sign: Sign,
-    /// The same as text.
+    /// The outcome as text.
     pub words: String,
 }
 
@@ -78,7 +77,7 @@ fn applied(result: &[u8]) -> OutcomeFace {
     OutcomeFace { sign, words }
 }
 
-/// A client's operation; `None` as sign while it waits.
+/// An operation's sign and status. It has no sign before a reply.
 #[must_use]
 pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     match &operation.told {
@@ -95,7 +94,7 @@ pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     }
 }
 
-/// Whether what a client was told is a machine's refusal. The store refuses nothing: there it would be a value.
+/// Whether a result is a state machine's refusal. The key-value store never refuses: there such a text is a value.
 #[must_use]
 pub fn is_refusal(told: &str) -> bool {
     matches!(Recorded::parse(told), Recorded::Refused(_))

@@ -1,4 +1,4 @@
-//! What is a vote for?
+//! The subjects of votes.
 //!
 //! Each vote shows its sequence number. If a leader proposed several batches for that number, the vote also shows the
 //! batch's letter.
@@ -10,10 +10,10 @@ use super::board::runs;
 use super::kinds::MessageFace;
 use crate::view::{Content, View};
 
-/// What a proposal or a vote is for.
+/// The subject of a proposal or a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
-    /// What its place is called before the number: `s` of a sequence number, nothing of a view.
+    /// The prefix of the number: `s` for a sequence number, empty for a view.
     pub mark: &'static str,
     /// Its sequence number, or its view.
     pub place: u64,
@@ -26,13 +26,13 @@ pub struct Subject {
 pub struct Subjects(Vec<(u64, Subject)>);
 
 impl Subjects {
-    /// What these messages are about.
+    /// The subjects of these messages.
     #[must_use]
     pub fn of<'a>(faces: impl Iterator<Item = &'a MessageFace>) -> Self {
         Self::sorted(faces.filter_map(|face| Some((instance(face.term), face.subject?))).collect())
     }
 
-    /// What is accepted by replicas and on its way between them.
+    /// The subjects that replicas have accepted, and those of messages in flight.
     #[must_use]
     pub fn at(view: &View) -> Self {
         let mut all = Vec::new();

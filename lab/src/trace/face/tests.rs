@@ -1,4 +1,4 @@
-//! What faces promise to a screen.
+//! Tests of the display data.
 
 use std::sync::Arc;
 

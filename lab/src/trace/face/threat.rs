@@ -1,8 +1,8 @@
-//! How high is a replica's threat level, in a protocol that measures one?
+//! A replica's threat level, for protocols that measure one.
 
 use crate::view::{NodeView, View};
 
-/// So many steps lead from no threat to the worst one.
+/// The number of steps from no threat to the highest level.
 pub const STEPS: u8 = 4;
 
 /// A replica's threat level, for display.
@@ -10,13 +10,13 @@ pub const STEPS: u8 = 4;
 pub struct ThreatFace {
     /// From 0 up to [`STEPS`].
     pub step: u8,
-    /// What that is called.
+    /// The level's name.
     pub level: &'static str,
     /// The reasons for the level, as text.
     pub reasons: String,
 }
 
-/// The meter of a node; `None` where its protocol has none, and while it does not run.
+/// A node's threat level; `None` if its protocol has none or the node does not run.
 #[must_use]
 pub fn threat(view: &View, node: &NodeView) -> Option<ThreatFace> {
     (view.presentation().threat)(node).filter(|_| super::runs(node))

@@ -13,7 +13,7 @@ use crate::view::{NodeView, View};
 /// A verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerdictFace {
-    /// When a node applied it first.
+    /// When the first honest node applied it.
     pub at: Time,
     /// The culprit's offence, the rule that it broke, and which nodes know the verdict.
     pub words: String,

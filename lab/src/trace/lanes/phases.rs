@@ -1,4 +1,4 @@
-//! Through which phases did each request go?
+//! The protocol phases of each request.
 //!
 //! A phase begins when the first honest node reports it, and ends when the first one reports the next. Each protocol
 //! names its phases in a `Track`, and its `describe` says which event begins which phase.
@@ -9,28 +9,28 @@ use quorumscope_core::types::{Term, Time};
 use crate::text::text;
 use crate::trace::describe::Description;
 
-/// One thing that goes through the steps.
+/// One item that goes through the phases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Round {
-    /// What it is: a sequence number, a block, an entry.
+    /// Its name: a sequence number, a block or an entry.
     pub name: String,
-    /// Its steps, in order; the last may not be over yet.
+    /// Its phases, in order; the last may not be over yet.
     pub phases: Vec<Phase>,
 }
 
-/// One step.
+/// One phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Phase {
-    /// The paper's name.
+    /// The phase's name in the paper.
     pub name: &'static str,
-    /// Since.
+    /// The start.
     pub from: Time,
-    /// Until; `None` where it is not over.
+    /// The end; `None` if the phase is not over.
     pub to: Option<Time>,
 }
 
 impl Round {
-    /// From when until when.
+    /// The round's start and end.
     #[must_use]
     pub fn span(&self) -> (Time, Option<Time>) {
         (self.phases.first().map_or(Time(0), |phase| phase.from), self.phases.last().and_then(|phase| phase.to))

@@ -1,4 +1,4 @@
-//! Does the diagram draw what was recorded, and all of it?
+//! Tests that the space-time diagram matches the records.
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
@@ -54,7 +54,7 @@ fn every_message_of_the_span_ends_as_its_records_say() {
         }
         let count = |is: &dyn Fn(&Body) -> bool| records().filter(|record| is(&record.body)).count() as u32;
         assert_eq!(arrived, count(&|body| matches!(body, Body::Delivered { .. })));
-        // Who crashes before its disk has what it wanted to say first has not sent it.
+        // A message that waits for a write is never sent if its sender crashes first.
         assert!(lost <= count(&|body| matches!(body, Body::Dropped { .. })) && lost > 0);
     }
 }

@@ -1,6 +1,6 @@
-//! Is an entry committed, and why?
+//! Explains why an entry is committed, or why not.
 //!
-//! This module decides whether. The protocol's `Presentation` says why: copies on disks, votes, or certificates.
+//! This module finds the entry's status. The protocol's `Presentation` gives the reason: copies, votes or certificates.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
@@ -16,7 +16,7 @@ use crate::view::View;
 pub struct Support {
     /// The nodes whose copies or votes count.
     pub by: Vec<NodeId>,
-    /// How many of how many: `on 3 of 5 disks`.
+    /// The count as text: `on 3 of 5 disks`.
     pub words: String,
 }
 
@@ -85,7 +85,7 @@ pub fn why_committed<'a>(
     Some(out.to_explanation())
 }
 
-/// The term of what is committed at `index`: by the oracle, or, where none watches, by a node's commit index.
+/// The term of the entry committed at `index`, from the oracle or else from a node's commit index.
 fn committed_term(view: &View, index: LogIndex) -> Option<Term> {
     let known = || view.nodes.values().find(|node| node.status.commit >= index).and_then(|node| node.term_at(index));
     view.decided.get(&index).copied().or_else(known)

@@ -1,4 +1,4 @@
-//! What is told of a commit, in the words of each protocol.
+//! Tests of each protocol's explanation of a commit.
 
 use super::*;
 use crate::scenario::{Run, Scenario};

@@ -1,8 +1,7 @@
-//! Does any sentence show a term as the whole cluster counts it?
+//! Tests that no sentence shows a raw term of the hybrid.
 //!
-//! Terms of entries and statuses count over the instances of the hybrid: after a
-//! switch they are above all those of the first one. A person is told the term within
-//! its instance.
+//! The terms in entries and statuses count across the hybrid's instances: after a switch they exceed all terms of the
+//! first instance. Texts must show the term within its instance.
 
 use quorumscope_core::types::Term;
 
@@ -13,7 +12,7 @@ use crate::trace::timeline::Timeline;
 
 const SCENARIO: &str = include_str!("../../../../tests/scenarios/hybrid-convicted.toml");
 
-/// A whole number, in decimal, that can only be a term of a later instance. Log times stand in no sentence.
+/// Whether the text has a number so large that it must be a later instance's term. No sentence has a log time.
 fn shows_a_raw_term(text: &str) -> bool {
     let first_of_later = Term(0).in_instance(1).0;
     let words = text.split(|c: char| !c.is_alphanumeric());

@@ -1,4 +1,4 @@
-//! Why did the leader change?
+//! Explains a change of leader.
 //!
 //! The answer has three parts: what happened to the old leader, how the new one reacted, and how it won. All three come
 //! from the records between the two leaders, by the `Succession` that `describe` gives each event.
@@ -12,25 +12,25 @@ use crate::text::text;
 use crate::trace::describe::{Description, Succession};
 use crate::trace::record::describe;
 
-/// So long before a leader was heard last, its end is looked for.
+/// How long before its last contact the old leader may have failed.
 const IN_FLIGHT: Span = Span(1_000_000);
 
-/// What is found between two leaders, newest first.
+/// Findings from the records between two leaders.
 #[derive(Default)]
 struct Handover<'a> {
-    /// How the new one began to lead.
+    /// The new leader's takeover.
     won: Option<&'a Record>,
-    /// Its first request for votes after it heard a leader last; or why a view was given up.
+    /// The new leader's first campaign since it last heard a leader, or the record that gave up a view.
     asked: Option<&'a Record>,
-    /// When it heard a leader last.
+    /// When the new leader last heard a leader.
     heard: Option<Time>,
-    /// A step of the scenario made its timer run out.
+    /// Whether a step of the scenario fired the new leader's timer.
     by_hand: bool,
-    /// It was told to ask for votes.
+    /// Whether the new leader was told to campaign.
     handed_over: bool,
-    /// What became of the old one: a template.
+    /// The old leader's fate, as a template.
     fate: Option<&'static str>,
-    /// Which links were cut.
+    /// Whether the link from old to new leader was cut.
     cut: Option<bool>,
 }
 
@@ -49,7 +49,7 @@ pub fn why_changed<'a>(
             found.won = Some(record).filter(|_| record.node == Some(now) && begins_to_lead(record, now));
             continue;
         }
-        // What the old leader sent last may arrive after its end, and not long after.
+        // The old leader's last messages may arrive after its failure, but not long after.
         let is_over = found.heard.is_some_and(|heard| record.at.0.saturating_add(IN_FLIGHT.0) < heard.0);
         if is_over || record.node == Some(before) && begins_to_lead(record, before) {
             break;
@@ -71,7 +71,7 @@ pub fn why_changed<'a>(
     Some(Answer { record: found.asked.unwrap_or(won).id, explanation })
 }
 
-/// Whether a node notes that it leads from here on.
+/// Whether the record says that `node` begins to lead.
 fn begins_to_lead(record: &Record, node: NodeId) -> bool {
     succession(record).is_some_and(|part| matches!(part, Succession::Elected(_)) || part == Succession::TurnOf(node))
 }
@@ -108,7 +108,7 @@ impl<'a> Handover<'a> {
         }
     }
 
-    /// What happened to the old leader last before another node reacted.
+    /// Keeps the old leader's last event before another node reacted.
     fn note_fate(&mut self, template: &'static str) {
         if self.asked.is_some() {
             self.fate.get_or_insert(template);
@@ -131,7 +131,7 @@ impl<'a> Handover<'a> {
     }
 }
 
-/// Whether a record is the one right after another: a timer that is made to run out does so at once.
+/// Whether one record directly follows another. A timer that a step fires expires at once.
 fn follows(id: RecordId, before: RecordId) -> bool {
     id.origin == before.origin && id.sequence == before.sequence + 1
 }

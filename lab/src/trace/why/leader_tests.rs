@@ -1,10 +1,10 @@
-//! What is told of a change of leaders, in runs of each protocol.
+//! Tests of each protocol's explanation of a change of leader.
 
 use super::*;
 use crate::scenario::{Run, Scenario};
 use crate::view::View;
 
-/// What is told at the end of a scenario, where this one led before.
+/// Explains why `before` no longer leads at the end of a scenario.
 fn told(scenario: &str, before: u32) -> String {
     let mut run = Run::new(&Scenario::from_toml(scenario).expect("a scenario")).expect("it can run");
     run.run_to_end();
@@ -16,7 +16,7 @@ fn told(scenario: &str, before: u32) -> String {
     told.explanation.sentence
 }
 
-/// Five nodes, of which the leader is done something to.
+/// A scenario of five Raft nodes with these steps.
 fn raft(steps: &str) -> String {
     format!("name = \"leaders\"\nprotocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"3s\"\n{steps}")
 }

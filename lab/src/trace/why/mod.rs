@@ -26,38 +26,38 @@ pub type Lookup<'f, 'a> = &'f dyn Fn(RecordId) -> Option<&'a Record>;
 /// Longest chain of causes that is followed: more than a person reads.
 pub const MAX_LINKS: usize = 64;
 
-/// Why something happened, for people.
+/// An explanation of an event, for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Explanation {
-    /// What happened, with the values that decided.
+    /// The event as a sentence, with the values that decided it.
     pub sentence: String,
-    /// What the rule behind it is for; empty where there is none.
+    /// The purpose of the rule behind it; empty if there is none.
     pub principle: &'static str,
     /// The values that decided, each under its name.
     pub values: Vec<(&'static str, String)>,
-    /// Names of the switches that this is a case of (`raft.up-to-date-check`).
+    /// The names of the switchable rules that apply (`raft.up-to-date-check`).
     pub rules: Vec<&'static str>,
-    /// Where it is written ("Raft §5.4.1"); empty where there is nothing to cite.
+    /// The citation ("Raft §5.4.1"); empty if there is none.
     pub paper: &'static str,
 }
 
 /// One record of a chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Which.
+    /// The record's id.
     pub id: RecordId,
-    /// When, globally.
+    /// Its global time.
     pub at: Time,
-    /// Where.
+    /// Its node.
     pub node: Option<NodeId>,
-    /// What and why.
+    /// Its explanation.
     pub explanation: Explanation,
 }
 
 /// Where a chain stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// At something that came from outside, or from the passing of time.
+    /// At a record without a cause: an outside input, or the passing of time.
     Found,
     /// At a cause whose record is not held here.
     Missing(RecordId),
@@ -65,36 +65,36 @@ pub enum Origin {
     TooFar(RecordId),
 }
 
-/// A record and what brought it about.
+/// A record and its causes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chain {
     /// The record itself first, then its cause, and so on back.
     pub links: Vec<Link>,
-    /// Where it stops.
+    /// Where the chain stops.
     pub origin: Origin,
 }
 
 /// The record that answers a question, and its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Where to jump, and where the chain of causes starts.
+    /// The record to jump to. The chain of causes starts there.
     pub record: RecordId,
     /// The answer as text.
     pub explanation: Explanation,
 }
 
-/// What a leader knows of the rounds of its term.
+/// A leader's heartbeat rounds in its term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rounds {
-    /// The latest one that it has sent.
+    /// The latest round that it has sent.
     pub latest: u64,
-    /// Who answered last which round, and when that arrived; sorted by node.
+    /// Each node's latest answered round and its arrival time, sorted by node.
     pub heard: Vec<(NodeId, u64, Time)>,
-    /// The latest one that a quorum has answered, and when it was sent.
+    /// The latest round that a quorum has answered, and when it was sent.
     pub proven: Option<(u64, Time)>,
 }
 
-/// What `record` says in a run of `protocol`. `lookup` finds the sending of messages that it names.
+/// Explains `record` in a run of `protocol`. `lookup` finds the record that sent a message.
 #[must_use]
 pub fn explain<'a>(
     record: &Record,
@@ -104,8 +104,7 @@ pub fn explain<'a>(
     super::record::describe(record, protocol.presentation(), &lookup, true).to_explanation()
 }
 
-/// The record `id` and all that brought it about, back to the origin.
-/// `None` where the record is not held.
+/// The record `id` and its causes, back to the origin; `None` if the record is not held.
 #[must_use]
 pub fn chain<'a>(
     id: RecordId,

@@ -1,4 +1,4 @@
-//! Why does a node have its role?
+//! Explains a node's role.
 //!
 //! A node that is down is explained by its crash. A node without a vote is explained by the reconfiguration that removed
 //! the vote, across restarts. For a voter, `describe` marks the events that change roles.
@@ -12,7 +12,7 @@ use crate::trace::describe::{Description, RoleCause, with};
 use crate::trace::members::Part;
 use crate::view::{Liveness, View};
 
-/// Why `node` is what `view` shows it to be. `newest_first` are the records that made this view.
+/// Explains the role of `node` in `view`. `newest_first` are the records that made this view.
 #[must_use]
 pub fn why_role<'a>(
     mut newest_first: impl Iterator<Item = &'a Record>,
@@ -47,8 +47,8 @@ pub fn why_role<'a>(
     Some(Answer { record: record.id, explanation })
 }
 
-/// What took the vote, or never gave one: the first of the latest configurations that say the same of the node. It may
-/// not have heard of that itself; then another node has.
+/// The record that left a node without a vote: the first of the latest configurations that give it the same part. If
+/// the node has not received that configuration, another node's record serves.
 fn membership_cause<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     view: &View,
@@ -85,7 +85,7 @@ fn membership_cause<'a>(
     by_itself.first.or(by_others.first).or(latest)
 }
 
-/// The earliest of the newest records that say the same.
+/// The earliest record of the latest unbroken run of matching records.
 #[derive(Default)]
 struct Streak<'a> {
     first: Option<&'a Record>,

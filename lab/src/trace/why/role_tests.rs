@@ -1,4 +1,4 @@
-//! What the answers to "why is it what it is" claim.
+//! Tests of the explanation of a node's role.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
     }
 }
 
-/// Nodes that run, of which the first votes.
+/// A view of running nodes with these voters.
 fn view(nodes: u32, voters: &[u32]) -> View {
     let up = || NodeView { liveness: Liveness::Up, ..NodeView::default() };
     View {
@@ -80,7 +80,7 @@ fn acts(index: u64, members: &Membership) -> Body {
     Body::Noted(Event::Raft(raft::Event::MembershipActs { index: LogIndex(index), members: members.clone().into() }))
 }
 
-/// A view in which this configuration acts at the first node, which leads.
+/// A view in which n1 leads with this configuration.
 fn view_with(nodes: u32, members: &Membership) -> View {
     let mut view = view(nodes, &[1, 2]);
     let leader = view.nodes.get_mut(&NodeId(1)).expect("n1");
@@ -135,7 +135,7 @@ fn whoever_was_removed_and_never_heard_of_it_is_no_member_by_what_others_act_on(
     assert_eq!(asked(&records, &view_with(3, &after), 3), Some(2), "also where it has started again since");
 }
 
-/// The records of a scenario up to an instant, and what is seen then.
+/// The records of a scenario up to an instant, and the view at that instant.
 fn until(text: &str, millis: u64) -> (Vec<Record>, View) {
     let mut run = ScenarioRun::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
     run.run_until(Time(millis * 1_000));
@@ -154,7 +154,7 @@ const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-members.toml")
 const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-members.toml");
 const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-members.toml");
 
-/// PBFT §4.4: the second is primary since the others have left the first one's view, and not since it started.
+/// PBFT §4.4: the view change explains why n2 is primary, not n2's start.
 #[test]
 fn a_primary_leads_because_of_its_view() {
     let (records, view) = until(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"), 10_000);
@@ -162,7 +162,7 @@ fn a_primary_leads_because_of_its_view() {
     assert!(sentence.contains("view 1, whose primary is n2"), "{sentence}");
 }
 
-/// The scenario without the crash of the voter that is replaced, so that it hears of it.
+/// Runs the scenario without the crash of the replaced voter, so that the voter learns of its removal.
 fn taken(text: &str, node: u32, millis: u64) -> Explanation {
     let text = text.replace("crash = \"n4\"", "heal = true");
     let (records, view) = until(&text, millis);
@@ -230,7 +230,7 @@ fn in_pbft_after_a_switch_and_in_two_rounds_after_a_return_the_role_is_of_that_i
     assert!(!sentence.contains("from its store: "), "{sentence}");
 }
 
-/// Each protocol keeps other promises through a crash.
+/// Each protocol has its own persistent state.
 #[test]
 fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
     use crate::scenario::ProtocolName;
@@ -282,7 +282,7 @@ fn a_view_is_called_a_view_and_not_a_term() {
     }
 }
 
-/// Disks, the network, clients and commits rest on another paper where nodes may lie.
+/// Byzantine protocols cite other papers for disks, the network, clients and commits.
 #[test]
 fn no_record_of_a_run_in_which_nodes_may_lie_cites_raft() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
