@@ -1,6 +1,6 @@
 //! `quorumscope reference`: what the documentation site takes from the code, as one JSON object.
 //!
-//! The command is hidden, and only `site/generated.js` reads its output.
+//! The command is hidden, and only `docs/site/generated.js` reads its output.
 
 use std::process::ExitCode;
 

@@ -81,3 +81,7 @@ pub mod snapshot;
 pub mod storage;
 pub mod types;
 pub mod wire;
+
+#[cfg(test)]
+#[path = "../../tests/sweep.rs"]
+mod sweep;

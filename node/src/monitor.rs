@@ -1,7 +1,7 @@
 //! Counters, spans and log lines of a running node.
 //!
 //! The monitor compares each status with the one before. It decides nothing, and drops a span if the exporter lags.
-//! `quorumscope open` reads the log's messages; `story/src/logs/quorumscope.rs` lists them.
+//! `quorumscope open` reads the log's messages; `lab/story/src/logs/quorumscope.rs` lists them.
 
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};

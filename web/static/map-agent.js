@@ -1,4 +1,4 @@
-// Runs agents in the browser's own WebAssembly. federation/src/agent/wasm.rs describes the imports; `send` is left out.
+// Runs agents in the browser's own WebAssembly. core/federation/src/agent/wasm.rs describes the imports; `send` is left out.
 //
 // A browser is slow to make instances. So each program has one, and each request gets its first memory back.
 

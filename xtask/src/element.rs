@@ -1,6 +1,6 @@
 //! Builds and tests the element `<quorum-scope>`.
 //!
-//! The caller compiles the engine. This module makes its glue and runs `package/element/build.mjs`, which bundles the
+//! The caller compiles the engine. This module makes its glue and runs `wasm/package/element/build.mjs`, which bundles the
 //! scripts. Read next: `docs/element.md` for the files that come out.
 
 use crate::{package, place, tools};

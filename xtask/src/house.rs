@@ -11,19 +11,15 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 13] = [
+const ARROWS: [(&str, &[&str]); 12] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
-    ("quorumscope-story", &[]),
-    ("quorumscope-import", &["quorumscope-core", "quorumscope-lab", "quorumscope-story"]),
+    ("quorumscope-story", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-federation", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-map", &["quorumscope-core", "quorumscope-federation"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
-    (
-        "quorumscope-web",
-        &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story", "quorumscope-import"],
-    ),
+    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story"]),
     ("quorumscope-relay", &["quorumscope-core"]),
     ("quorumscope-node", &["quorumscope-core", "quorumscope-federation"]),
     (
@@ -35,7 +31,6 @@ const ARROWS: [(&str, &[&str]); 13] = [
             "quorumscope-node",
             "quorumscope-relay",
             "quorumscope-story",
-            "quorumscope-import",
             "quorumscope-federation",
         ],
     ),
@@ -51,10 +46,7 @@ pub fn check() -> Result<()> {
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let mut broken = forbidden_arrows(&metadata)?;
     broken.extend(circles::find(&place::root())?);
-    for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
-        let manifest = Path::new(package["manifest_path"].as_str().context("a package has no manifest")?);
-        long_files(manifest.parent().context("a manifest lies in a folder")?, &mut broken)?;
-    }
+    long_files(&place::root(), &mut broken)?;
     if !place::root().join("STATUS.md").exists() {
         broken.push("STATUS.md is missing: it lists every claim and whether it was seen".into());
     }
@@ -84,7 +76,7 @@ fn long_files(folder: &Path, broken: &mut Vec<String>) -> Result<()> {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default();
         if path.is_dir() {
-            if name != "target" && name != "node_modules" {
+            if name != "target" && name != "node_modules" && name != ".git" {
                 long_files(&path, broken)?;
             }
         } else if path.extension().is_some_and(|end| end == "rs") {

@@ -1,4 +1,4 @@
-//! Measures how long the page takes to load, beside an older commit. `bench/node/load.mjs` drives the browser.
+//! Measures how long the page takes to load, beside an older commit. `tests/bench/node/load.mjs` drives the browser.
 
 use crate::{events, page, place};
 use anyhow::Result;
@@ -14,7 +14,7 @@ pub fn against(commit: &str, rounds: u32) -> Result<()> {
     page::build(page::Build::Release)?;
     place::run(&mut place::cargo(&server))?;
     let mut command = Command::new("node");
-    command.arg(place::root().join("bench/node/load.mjs")).arg(rounds.to_string());
+    command.arg(place::root().join("tests/bench/node/load.mjs")).arg(rounds.to_string());
     for (target, dist) in [(older.join("target"), older.join("dist")), (place::target(), place::dist())] {
         command.arg(target.join("debug/quorumscope")).arg(dist);
     }

@@ -100,13 +100,13 @@ enum Task {
     },
     /// Measure how fast `open` reads 1 GB of logs, beside jq; `-- --help` lists the options
     BenchLogs {
-        /// Arguments of bench/logs/speed.mjs
+        /// Arguments of tests/bench/logs/speed.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
     /// Inject faults into real etcd and judge the causes that `open` names; `-- --help` lists the options
     EtcdCauses {
-        /// Arguments of bench/logs/causes.mjs
+        /// Arguments of tests/bench/logs/causes.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },

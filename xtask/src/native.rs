@@ -1,7 +1,7 @@
 //! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `bench-logs` and `etcd-causes`.
 //!
 //! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/` and
-//! `bench/logs/`.
+//! `tests/bench/logs/`.
 
 use crate::place;
 use anyhow::Result;
@@ -20,10 +20,10 @@ pub fn chaos(arguments: &[OsString]) -> Result<()> {
     run(place::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos", "--"]), arguments)
 }
 
-/// Runs a script of `bench/logs/`.
+/// Runs a script of `tests/bench/logs/`.
 pub fn on_logs(script: &str, arguments: &[OsString]) -> Result<()> {
     let mut node = Command::new("node");
-    node.arg(place::root().join("bench/logs").join(script));
+    node.arg(place::root().join("tests/bench/logs").join(script));
     run(node, arguments)
 }
 

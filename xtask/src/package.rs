@@ -1,7 +1,7 @@
 //! How does the npm package come into being?
 //!
 //! `target/package` is what would be published: the module, its glue and its
-//! declarations as `wasm-bindgen` writes them, and what `package/build.mjs` adds.
+//! declarations as `wasm-bindgen` writes them, and what `wasm/package/build.mjs` adds.
 //! Its version is the workspace's. Left out: publishing. Read next:
 //! `events.rs`, which measures what is packed here.
 
@@ -18,7 +18,7 @@ pub fn folder() -> PathBuf {
 
 /// Where the sources of the package are.
 pub fn sources() -> PathBuf {
-    place::root().join("package")
+    place::root().join("wasm/package")
 }
 
 /// Builds the package.

@@ -1,9 +1,9 @@
 //! Is our Raft faster than other people's, and is it so in wasm?
 //!
-//! Runs the peer loop of `bench/`, and the same loop as a wasm module in Node.
+//! Runs the peer loop of `tests/bench/`, and the same loop as a wasm module in Node.
 //! Native and wasm take turns, so that a busy minute hurts both alike; the
 //! medians are compared. One of the peers needs `protoc` to be compiled; another
-//! brings it along. Read next: `bench/src/lib.rs` for the loop.
+//! brings it along. Read next: `tests/bench/src/lib.rs` for the loop.
 
 use crate::{place, tools};
 use anyhow::{Context as _, Result, bail};
@@ -117,7 +117,7 @@ fn build_module() -> Result<PathBuf> {
     tools::bindgen(&module, "peers").nodejs(true)?.generate(&folder)?;
     fs::rename(folder.join("peers.js"), folder.join("peers.cjs"))?;
     let script = folder.join("peers.mjs");
-    fs::copy(place::root().join("bench/node/peers.mjs"), &script)?;
+    fs::copy(place::root().join("tests/bench/node/peers.mjs"), &script)?;
     Ok(script)
 }
 

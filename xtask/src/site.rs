@@ -1,6 +1,6 @@
 //! Builds and tests the documentation site in `dist/docs`.
 //!
-//! The scripts in `site/` do the work. They ask the binary `quorumscope` for what they take from the code. Read next:
+//! The scripts in `docs/site/` do the work. They ask the binary `quorumscope` for what they take from the code. Read next:
 //! `docs/decisions/site.md`.
 
 use crate::{page, place, tools};
@@ -10,15 +10,15 @@ use std::process::Command;
 /// Adds the site to `dist/`. The caller has built the page and the binary.
 pub fn build() -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
-    tools::npm_in("site")?;
-    place::run(node().arg("site/build.js"))
+    tools::npm_in("docs/site")?;
+    place::run(node().arg("docs/site/build.js"))
 }
 
 /// Builds the site, checks its pages, and runs its examples. The caller has also built the package.
 pub fn test() -> Result<()> {
     build()?;
     tools::npm()?;
-    let files = ["site/test/examples.test.js", "site/test/pages.test.js"];
+    let files = ["docs/site/test/examples.test.js", "docs/site/test/pages.test.js"];
     place::run(node().args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files))
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use quorumscope_import::{Target, convert};
+use quorumscope_story::import::{Target, convert};
 
 use super::input;
 use crate::failure::Failure;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read};
 use std::path::{Path, PathBuf};
 
-use quorumscope_import::Reader;
+use quorumscope_story::import::Reader;
 use walkdir::{DirEntry, WalkDir};
 
 use crate::failure::Failure;

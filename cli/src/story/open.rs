@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quorumscope_import::what_if;
 use quorumscope_relay::Published;
+use quorumscope_story::import::what_if;
 use quorumscope_story::report::{markdown, text};
 use quorumscope_story::time::wall_time;
 use quorumscope_story::{At, Story};

@@ -1,6 +1,6 @@
 //! The entry points of the fuzz targets, driven by random bytes: short runs of what a fuzzer does for hours.
 
-#[path = "../../../fuzz/src/lib.rs"]
+#[path = "../../fuzz/src/lib.rs"]
 mod entry_points;
 
 use quorumscope_core::membership::Membership;

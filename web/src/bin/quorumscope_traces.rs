@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_run_comes_back_from_its_file_and_a_broken_line_is_named() {
-        let toml = include_str!("../../../figure/scenarios/first-election.toml");
+        let toml = include_str!("../../figure/scenarios/first-election.toml");
         let mut run = Run::new(&Scenario::from_toml(toml).expect("it can be read")).expect("it runs");
         run.run_until(Time(400_000));
         let (scenario, records) = (run.scenario().to_toml(), run.take_records());

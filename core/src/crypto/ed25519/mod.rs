@@ -16,7 +16,7 @@ use super::{Claim, Forged, Identity, PublicKey, Signature, Signer, Statement, Ve
 use predicate::{Key, Signed};
 
 /// From this many claims on they are verified together. Two together take four fifths of what they take alone, a
-/// certificate of 64 half (`bench/src/bin/crypto.rs`); the sum pays from the start.
+/// certificate of 64 half (`tests/bench/src/bin/crypto.rs`); the sum pays from the start.
 pub const BATCH_FROM: usize = 2;
 
 /// Signs for one identity (RFC 8032): no entropy, so one statement has one signature.

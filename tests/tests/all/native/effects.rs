@@ -26,7 +26,8 @@ fn count(cluster: &Cluster, name: &str) -> Value {
 #[test]
 fn each_effect_runs_once_although_the_hosts_of_sender_and_receiver_are_killed() {
     let mut cluster = launch(3);
-    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/relay.wat")).unwrap();
+    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../core/federation/agents/relay.wat"))
+        .unwrap();
     insist(&cluster, "agent run own.wat");
     insist(&cluster, "agent run counter");
     let mut relay = Caller::new(&cluster, "own", "s", 0);

@@ -14,7 +14,8 @@ use super::monitoring::{await_health, await_series};
 pub(super) fn launch(nodes: u16) -> Cluster {
     let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
     let cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../federation/agents/counter.wat")).unwrap();
+    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
+        .unwrap();
     cluster
 }
 

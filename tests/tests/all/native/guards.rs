@@ -72,7 +72,7 @@ fn a_federation_refuses_requests_beyond_its_limits() {
     let padded = |text: &str, bytes: usize| format!("{text}{}", " ".repeat(bytes - text.len()));
     let text = |bytes: usize| json!({ "text": "=".repeat(bytes) }).to_string();
     let agents = |name: &str, count: Option<u32>| json!({ "name": name, "program": "counter", "count": count });
-    let program = include_str!("../../../../federation/agents/counter.wat");
+    let program = include_str!("../../../../core/federation/agents/counter.wat");
     for (request, body, status, detail) in [
         (call, text(64 << 10), 200, ""),
         (call, text((64 << 10) + 1), 413, "a request may have at most 65536"),

@@ -41,7 +41,7 @@ fn move_to(cluster: &Cluster, global: &mut Caller, region: &str) {
 fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_global_level() {
     let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.site.folder.join("visits.wat"), include_str!("../../../../federation/agents/counter.wat"))
+    fs::write(cluster.site.folder.join("visits.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
         .unwrap();
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.

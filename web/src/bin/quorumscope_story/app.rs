@@ -90,7 +90,7 @@ impl Component for App {
 
 /// The address at which the laboratory simulates the cluster from this point on.
 fn laboratory(story: &Story, at: At) -> Result<String, String> {
-    let toml = quorumscope_import::what_if(story, at).map_err(|error| error.to_string())?;
+    let toml = quorumscope_story::import::what_if(story, at).map_err(|error| error.to_string())?;
     let scenario = Scenario::from_toml(&toml).map_err(|error| error.to_string())?;
     Ok(format!("index.html{}", share::encode(&Link::to(scenario))))
 }

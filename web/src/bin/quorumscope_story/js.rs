@@ -2,7 +2,7 @@
 //!
 //! A story crosses from the worker to the page as JSON, which the module reads and writes anyway.
 
-use quorumscope_import::Reader;
+use quorumscope_story::import::Reader;
 use wasm_bindgen::prelude::*;
 use web_sys::{Element, Event};
 use yew::AppHandle;

@@ -1,0 +1,95 @@
+// Builds the documentation site into dist/docs. docs/decisions/site.md gives the reasons for the tools.
+import { cpSync, existsSync, rmSync } from "node:fs";
+import { join, posix } from "node:path";
+import Eleventy from "@11ty/eleventy";
+import highlight from "@11ty/eleventy-plugin-syntaxhighlight";
+import { slug } from "github-slugger";
+import { imageSizeFromFile } from "image-size/fromFile";
+import anchor from "markdown-it-anchor";
+import * as pagefind from "pagefind";
+import { menu, pages } from "./contents.js";
+import { reference } from "./generated.js";
+import { list, root } from "./sources.js";
+
+const output = join(root, "dist/docs");
+const images = new Map();
+
+/** Turns a link between files of the repository into a relative link of the site. "/" is the site's root. */
+function resolve(href, { source, base }) {
+  if (/^([a-z]+:|#)/.test(href)) return href;
+  if (href.startsWith("/")) return base + href.slice(1);
+  const [, file, fragment] = href.match(/^([^#]*?)\/?(#.*|)$/);
+  const path = posix.join(posix.dirname(source), file);
+  const page = pages.find((page) => page.source === path) ?? pages.find((page) => page.source?.startsWith(`${path}/`));
+  if (page && (page.source === path || path.startsWith("docs/"))) return base + page.url + fragment;
+  if (!existsSync(join(root, path))) throw new Error(`${source} links to ${href}, which does not exist`);
+  return `${reference.repository}/blob/main/${path}${fragment}`;
+}
+
+/** Points an image at its copy, and reserves its space. */
+function place(image, { source, base }) {
+  const path = posix.join(posix.dirname(source), image.attrGet("src"));
+  if (!images.has(path)) throw new Error(`${source} shows ${path}, which is no image in docs/`);
+  image.attrSet("src", base + posix.relative("docs", path));
+  for (const side of ["width", "height"]) image.attrSet(side, String(images.get(path)[side]));
+}
+
+function amend(markdown) {
+  markdown.use(anchor, { slugify: slug, level: 2, permalink: anchor.permalink.headerLink() });
+  markdown.core.ruler.push("site", ({ tokens, env }) => {
+    for (const token of tokens.flatMap(({ children }) => children ?? [])) {
+      if (token.type === "link_open") token.attrSet("href", resolve(token.attrGet("href"), env));
+      if (token.type === "image") place(token, env);
+    }
+    for (const [index, token] of tokens.entries()) {
+      if (token.type === "fence") token.info = { "": "text", cjs: "js", vue: "html", svelte: "html" }[token.info] ?? token.info;
+      // Screen readers expect text in a header cell.
+      if (token.type === "th_open" && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = "td";
+    }
+  });
+  // A wide table scrolls, also by keyboard.
+  markdown.renderer.rules.table_open = () => '<div class="table" tabindex="0"><table>';
+  markdown.renderer.rules.table_close = () => "</table></div>";
+}
+
+function config(eleventy) {
+  eleventy.addPlugin(highlight, { preAttributes: { tabindex: 0 } });
+  eleventy.amendLibrary("md", amend);
+  eleventy.setTemplateFormats(["md"]);
+  eleventy.setIncludesDirectory(".");
+  const order = menu.flatMap(({ entries }) => entries);
+  for (const { url, source, title, markdown } of pages) {
+    const position = order.findIndex((entry) => entry.url === url);
+    const listed = position < 0 ? posix.join(posix.dirname(url), "index.html") : url;
+    eleventy.addTemplate(url.replace(/html$/, "md"), markdown, {
+      layout: "layout.njk",
+      templateEngineOverride: "md",
+      permalink: url,
+      base: "../".repeat(url.split("/").length - 1) || "./",
+      menu: menu.map((section) => ({ ...section, open: section.entries.some((entry) => entry.url === listed) })),
+      previous: position < 0 ? order.find((entry) => entry.url === listed) : order[position - 1],
+      next: position < 0 ? undefined : order[position + 1],
+      source,
+      title,
+    });
+  }
+}
+
+function checked(response) {
+  if (response.errors.length > 0) throw new Error(`Pagefind failed: ${response.errors.join("; ")}`);
+  return response;
+}
+
+process.chdir(root);
+rmSync(output, { recursive: true, force: true });
+for (const path of [".png", ".gif", ".svg"].flatMap((ending) => list("docs", ending))) {
+  images.set(path, await imageSizeFromFile(path));
+  cpSync(path, join(root, "dist", path));
+}
+for (const name of ["style.css", "icon.svg"]) cpSync(join("docs/site/theme", name), join(output, name));
+await new Eleventy("docs/site/theme", "dist/docs", { config, configPath: false, quietMode: true }).write();
+
+const { index } = checked(await pagefind.createIndex({ excludeSelectors: ["pre.language-toml"] }));
+checked(await index.addDirectory({ path: output }));
+checked(await index.writeFiles({ outputPath: join(output, "pagefind") }));
+await pagefind.close();

@@ -1,0 +1,138 @@
+// The pages that are made from the code. Each is `{ url, source, markdown }`; a link to `source` leads to the page.
+import { execFileSync } from "node:child_process";
+import { basename } from "node:path";
+import { binary, list, read } from "./sources.js";
+
+export const reference = JSON.parse(execFileSync(binary, ["reference"], { maxBuffer: 1 << 26 }));
+
+const PROTOCOLS = { raft: "Raft", paxos: "Multi-Paxos", pbft: "PBFT", hotstuff: "HotStuff", hybrid: "Hybrid" };
+const RULE_GROUPS = { ...PROTOCOLS, session: "Client sessions", epoch: "Epochs" };
+
+const page = (url, source, ...parts) => ({ url, source, markdown: parts.flat(Infinity).join("\n\n") });
+const fence = (language, code) => `\`\`\`${language}\n${code.trim()}\n\`\`\``;
+const table = (head, rows) => [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
+/** Plain text as one line of Markdown. */
+const plain = (text) => text.trim().replace(/[\\`*_<[|]/g, "\\$&").replace(/\s+/g, " ");
+const uncomment = (lines) => lines.replace(/^ *\/\/\/ ?/gm, "").trim();
+
+function lessonPart({ id, protocol }, part, number) {
+  const panels = protocol === "pbft" ? "lanes log" : "ring log";
+  // The figure waits just before the question's moment, and stops just after the answer.
+  const span = `start="${Math.max(part.asked_ms - 1, 0)}ms" end="${Math.ceil(part.answered_ms) + 10}ms"`;
+  return [
+    `## Part ${number}`,
+    plain(part.text),
+    `**${plain(part.question)}**`,
+    part.choices.map((choice) => `- ${plain(choice)}`).join("\n"),
+    `<quorum-scope scenario="${id}/${number}" ${span} panels="${panels}"></quorum-scope>`,
+    "<details><summary>Show the answer</summary>",
+    `**${plain(part.choices[part.answer])}.** ${plain(part.why)}`,
+    `The run decides this at ${Math.round(part.answered_ms)} ms. Source: ${plain(part.source)}.`,
+    "</details>",
+  ];
+}
+
+export function lessons() {
+  const taught = reference.scenarios.filter(({ lesson }) => lesson.length > 0);
+  const chapters = taught.map((built, index) => {
+    const parts = built.lesson.map((part, place) => lessonPart(built, part, place + 1));
+    return page(`lessons/${built.id}.html`, undefined, `# ${index + 1}. ${built.title}`, parts);
+  });
+  const contents = page(
+    "lessons/index.html",
+    "web/figure/src/lessons.rs",
+    "# Lessons",
+    "Each part of a lesson asks one question. Predict the answer, play the figure, and then open the answer.",
+    taught.map(({ id, title, about }) => `1. [${title}](/lessons/${id}.html). ${plain(about)}`),
+  );
+  return [contents, ...chapters];
+}
+
+export function glossary() {
+  const words = reference.glossary.map(([[name], meaning]) => `## ${name}\n\n${plain(meaning)}`);
+  return page("glossary.html", "web/figure/src/glossary.rs", "# Glossary", words.sort(new Intl.Collator("en").compare));
+}
+
+export function commands() {
+  const parts = reference.commands.map(({ name, help }) => [`## ${name}`, fence("", help)]);
+  return page("reference/commands.html", "cli/src/main.rs", "# Commands and options", parts);
+}
+
+export function catalogue() {
+  const row = ({ id, title, about }) => [`[${plain(title)}](/scenarios/${id}.html)<br>\`${id}\``, plain(about)];
+  const groups = Object.entries(PROTOCOLS).map(([key, title]) => [
+    `## ${title}`,
+    table(["scenario", "what it shows"], reference.scenarios.filter(({ protocol }) => protocol === key).map(row)),
+  ]);
+  const intro = "The page, the element and `quorumscope figure` know these scenarios by name.";
+  return page("scenarios/index.html", "web/figure/src/scenarios.rs", "# Built-in scenarios", intro, groups);
+}
+
+export const scenarios = () =>
+  reference.scenarios.map(({ id, title, about, toml }) => {
+    const figure = `<quorum-scope scenario="${id}" panels="ring log"></quorum-scope>`;
+    return page(`scenarios/${id}.html`, undefined, `# ${plain(title)}`, plain(about), figure, fence("toml", toml));
+  });
+
+const witnessFiles = list("tests/scenarios/witness", ".toml");
+
+/** Every rule, with the comment of its definition and its witness file, if it has one. */
+function definedRules() {
+  const code = list("core/src", "rules.rs").map(read).join("\n");
+  const definitions = [...code.matchAll(/((?:^ *\/\/\/.*\n)+) *\d+ \w+ = "(.+)", (\w+);/gm)];
+  return reference.rules.map((name) => {
+    const [, comment, , kind] = definitions.find((definition) => definition[2] === name) ?? [];
+    if (!comment) throw new Error(`the rule ${name} needs a comment in a rules.rs of the core`);
+    const stem = name.replace(/^(raft|session)\./, "").replace(".", "-");
+    const witness = witnessFiles.find((path) => basename(path, ".toml") === stem);
+    return { name, witness, kind: kind.toLowerCase(), says: uncomment(comment).replaceAll("\n", " ") };
+  });
+}
+
+export function rules() {
+  const all = definedRules();
+  const groupOf = ({ name }) => name.split(".")[0];
+  const row = ({ name, witness, kind, says }) => [witness ? `[\`${name}\`](/rules/${name}.html)` : `\`${name}\``, says, kind];
+  const groups = [...new Set(all.map(groupOf))].map((group) => [
+    `## ${RULE_GROUPS[group] ?? group}`,
+    table(["rule", "what it says", "protects"], all.filter((rule) => groupOf(rule) === group).map(row)),
+  ]);
+  const intro = "A scenario can switch each rule off. Follow a link to watch a run that fails without the rule.";
+  return page("rules/index.html", "tests/scenarios/witness", "# List of rules", intro, groups);
+}
+
+export function witnesses() {
+  const witnessed = definedRules().filter(({ witness }) => witness);
+  return witnessed.map(({ name, witness, kind, says }) => {
+    const figure = fence("toml", `#: quorum-scope pause-at=violation\n${read(witness)}`);
+    return page(`rules/${name}.html`, witness, `# ${name}`, says, `This run switches the rule off and violates ${kind}.`, figure);
+  });
+}
+
+const TYPES = { bool: "boolean", f64: "number", String: "string", Self: "Simulation" };
+
+/** The methods of `Simulation`, read from Rust because `./run` does not build the package. A test compares the two. */
+export function methods() {
+  const [exported] = read("wasm/src/simulation.rs").match(/^#\[wasm_bindgen\]\nimpl Simulation \{[^]*?^\}/m);
+  const pattern = /((?:^ *\/\/\/.*\n)+)((?: *#\[.*\n)*) *pub fn (\w+)\(([^]*?)\) (?:-> (.+) )?\{/gm;
+  return [...exported.matchAll(pattern)].map(([, comment, attributes, rustName, inputs, result]) => {
+    const typed = [...inputs.matchAll(/unchecked_(optional_)?param_type = "(.+?)"\)\] (\w+)/g)];
+    const parameters = typed.map(([, optional, type, name]) => `${name}${optional ? "?" : ""}: ${type}`).join(", ");
+    const name = rustName === "new" ? "constructor" : (attributes.match(/js_name = (\w+)/)?.[1] ?? rustName);
+    const returns = attributes.match(/return_type = "(.+?)"/)?.[1] ?? TYPES[result] ?? "void";
+    const signature = `${name}(${parameters})${rustName === "new" ? "" : `: ${returns}`}`;
+    return { name, signature, says: uncomment(comment).split("# Errors")[0] };
+  });
+}
+
+export const javascript = () =>
+  page(
+    "reference/javascript.html",
+    "wasm/src/simulation.rs",
+    "# JavaScript API",
+    ["## init", fence("ts", read("wasm/package/src/init.d.ts"))],
+    ["## Simulation", "Call `free()` when you no longer need a run, or declare it with `using`."],
+    methods().map(({ name, signature, says }) => [`### ${name}`, fence("ts", signature), says]),
+    ["## Types", fence("ts", read("wasm/src/shapes.d.ts"))],
+    ["## quorumscope/element", fence("ts", read("wasm/package/element/element.d.ts"))],
+  );

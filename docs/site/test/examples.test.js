@@ -1,0 +1,121 @@
+// Runs the code blocks of the documentation. docs/decisions/site.md says which test covers which block.
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import test, { after } from "node:test";
+import { launch, newTab, serve, tool } from "../../../wasm/package/element/test/harness.mjs";
+import { methods } from "../generated.js";
+import { binary, blocks, documents, read, root } from "../sources.js";
+
+const cwd = join(root, "target/site-examples");
+rmSync(cwd, { recursive: true, force: true });
+mkdirSync(join(cwd, "node_modules"), { recursive: true });
+symlinkSync(join(root, "target/package"), join(cwd, "node_modules/quorumscope"));
+symlinkSync(join(root, "tests"), join(cwd, "tests"));
+
+const [browser, server] = await Promise.all([launch(), serve(join(root, "target/package"))]);
+after(() => Promise.all([browser.close(), server.close()]));
+
+const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
+
+function isTestedElsewhere(path, { section, language }) {
+  const isRecipe = path === "docs/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
+  return isRecipe || ["docs/scenarios.md toml", "README.md rust"].includes(`${path} ${language}`);
+}
+
+/** Searches run for minutes, so they get one seed or one second. */
+const LIMITS = { explore: "--seeds 6..7", exhaust: "--max-seconds 1" };
+
+function quorumscope(line) {
+  const command = line.split(" ")[0];
+  const limited = LIMITS[command] ? `${line.replace(/ --(seeds|max-seconds) \S+/, "")} ${LIMITS[command]}` : line;
+  const { status, stdout, stderr } = spawnSync("sh", ["-c", `"$0" ${limited}`, binary], { cwd, maxBuffer: 1 << 26 });
+  const allowed = [0, /--rule-off|--liars/.test(line) && 1, command === "exhaust" && 4];
+  assert.ok(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`);
+}
+
+function programExists(line) {
+  const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p quorumscope-(\w+)/)?.[1];
+  if (tested) return existsSync(join(root, tested));
+  const task = line.match(/^cargo xtask (\S+)/)?.[1];
+  if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
+  const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
+  const path = crate ? `${crate}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
+  return [path, `${path}.rs`].some((path) => existsSync(join(root, path)));
+}
+
+function shell({ code }) {
+  for (const line of code.replace(/ *#.*/g, "").split("\n").filter(Boolean)) {
+    const own = line.match(/^(?:quorumscope|cargo run .*-p quorumscope --) (.*)/);
+    if (own) quorumscope(own[1]);
+    else assert.ok(programExists(line), `no program is known for: ${line}`);
+  }
+}
+
+/** Runs the commands of a page about real nodes in one shell. A command that ends in `&` is awaited until it serves. */
+function session(path, examples) {
+  const serve = `serve() {
+    n=$((n + 1))
+    "$@" >"$n.out" 2>&1 &
+    until grep -qs 'Try,\\|"started"' "$n.out"; do kill -0 $! || { cat "$n.out"; exit 1; }; sleep 0.1; done
+  }`;
+  const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail --retry 9 "));
+  const script = ["set -ex", "trap 'kill $(jobs -p); wait' EXIT", serve, ...commands].join("\n");
+  const folder = join(cwd, path);
+  mkdirSync(folder, { recursive: true });
+  const env = { ...process.env, PATH: `${dirname(binary)}:${process.env.PATH}` };
+  const { status, stdout, stderr } = spawnSync("bash", ["-c", script], { cwd: folder, env, timeout: 180_000 });
+  assert.equal(status, 0, `${stdout}${stderr}`);
+}
+
+async function inBrowser(html, script = "") {
+  server.files.set("/index.html", `<!doctype html><body>${html}`).set("/example.js", script);
+  const tab = await newTab(browser);
+  await tab.goto(server.url);
+  await tab.evaluate(() => import("/example.js"));
+  await tab.locator("quorum-scope [data-node]").first().waitFor();
+  assert.deepEqual(tab.messages, []);
+  await tab.close();
+}
+
+function script({ code, language }) {
+  if (code.includes("quorumscope/element")) return inBrowser("", code.replace("quorumscope/element", "/element.js"));
+  const input = tool("esbuild").transformSync(code, { loader: "ts", target: "node20" }).code;
+  execFileSync(process.execPath, [`--input-type=${language === "cjs" ? "commonjs" : "module"}`], { cwd, input });
+}
+
+const RUNNERS = {
+  sh: shell,
+  js: script,
+  cjs: script,
+  ts: script,
+  html: ({ code }) => inBrowser(`${code}<script src="quorum-scope.js"></script>`),
+  toml({ code, file }) {
+    writeFileSync(join(cwd, file ?? "example.toml"), code);
+    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : "run";
+    // pages.test.js starts the figures.
+    if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
+  },
+};
+
+/** Blocks in these languages show output. */
+const OUTPUT = ["", "text", "json"];
+
+for (const path of documents()) {
+  const examples = blocks(read(path)).filter((block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block));
+  if (examples.length === 0) continue;
+  test(`the examples of ${path} work`, async () => {
+    if (examples.some(({ code }) => / &$/m.test(code))) return session(path, examples);
+    for (const example of examples) {
+      assert.ok(RUNNERS[example.language], `no test runs the ${example.language} block of "${example.section}"`);
+      await RUNNERS[example.language](example);
+    }
+  });
+}
+
+test("the JavaScript reference lists the methods that the package declares", () => {
+  const [declared] = read("target/package/index.d.ts").match(/^export class Simulation \{[^]*?^\}/m);
+  const documented = ["free(): void", ...methods().map(({ signature }) => signature)];
+  assert.deepEqual(documented.sort(), declared.match(/(?<=^ +)\w+\(.*(?=;$)/gm).sort());
+});

@@ -1,0 +1,103 @@
+// Checks the built site, as `quorumscope serve` sends it.
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import test, { after } from "node:test";
+import { axe, launch, newTab } from "../../../wasm/package/element/test/harness.mjs";
+import { binary, list, read, root } from "../sources.js";
+import { startServer } from "./server.js";
+
+const pages = new Map(list("dist/docs", ".html").map((path) => [path.slice("dist".length), read(path)]));
+const browser = await launch();
+const server = await startServer(binary, ["serve", "--listen", "127.0.0.1:0", "--page", join(root, "dist")]);
+after(() => Promise.all([browser.close(), server.close()]));
+
+const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "light" };
+const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
+
+/** One page of each kind. With ALL_PAGES=1 the tests open every page. */
+const SAMPLES = ["index", "teaching", "embedding", "lessons/snapshot", "rules/raft.majority-quorum", "reference/commands"];
+const opened = process.env.ALL_PAGES ? [...pages.keys()] : SAMPLES.map((name) => `/docs/${name}.html`);
+
+/** Runs a check in a tab, which must stay silent and ask no other host. */
+async function inTab(look, check) {
+  const tab = await newTab(browser, { ...look, baseURL: server.url });
+  tab.on("request", (request) => new URL(request.url()).origin === server.url || tab.messages.push(request.url()));
+  await check(tab);
+  assert.deepEqual(tab.messages, []);
+  await tab.close();
+}
+
+function layoutShifts() {
+  const observer = new PerformanceObserver(() => {});
+  observer.observe({ type: "layout-shift", buffered: true });
+  return observer.takeRecords().map(({ value, sources }) => `shift of ${value}: ${sources.map(({ node }) => node?.nodeName)}`);
+}
+
+test("every link and anchor leads somewhere, and only links leave the site", () => {
+  const broken = [];
+  for (const [path, html] of pages) {
+    for (const [, tag, address] of html.matchAll(/<(\w+)\b[^<>]* (?:href|src)="([^"]*)"/g)) {
+      const { host, pathname, hash } = new URL(address, `http://site${path}`);
+      const hasAnchor = !hash || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
+      const works = host === "site" ? existsSync(join(root, "dist", pathname)) && hasAnchor : tag === "a";
+      if (!works) broken.push(`${path}: ${address}`);
+    }
+  }
+  assert.ok(pages.size > 100);
+  assert.deepEqual(broken, []);
+});
+
+for (const look of [WIDE, PHONE]) {
+  test(`pages are accessible and do not shift at ${look.viewport.width} pixels`, () =>
+    inTab(look, async (tab) => {
+      for (const path of opened) {
+        await tab.goto(path);
+        await tab.$$eval("quorum-scope", (figures) => Promise.all(figures.map(({ ready }) => ready)));
+        const problems = [...(await axe(tab)), ...(await tab.evaluate(layoutShifts))];
+        if (await tab.evaluate(() => document.documentElement.scrollWidth > innerWidth)) problems.push("too wide");
+        tab.messages.push(...problems.map((problem) => `${path}: ${problem}`));
+      }
+    }));
+}
+
+test("every figure starts", () =>
+  inTab(WIDE, async (tab) => {
+    await tab.goto("/docs/glossary.html");
+    const startAll = async (html) => {
+      const article = document.querySelector("article");
+      article.hidden = true;
+      article.replaceChildren(...new DOMParser().parseFromString(html, "text/html").querySelectorAll("quorum-scope, pre"));
+      await new Promise((resolve) => setTimeout(resolve));
+      const outcomes = await Promise.allSettled([...article.querySelectorAll("quorum-scope")].map(({ ready }) => ready));
+      return outcomes.map(({ reason }) => reason?.message);
+    };
+    let count = 0;
+    for (const [path, html] of pages) {
+      const errors = await tab.evaluate(startAll, html);
+      count += errors.length;
+      tab.messages.push(...errors.filter(Boolean).map((error) => `${path}: ${error}`));
+    }
+    assert.ok(count > 150, `only ${count} figures`);
+  }));
+
+test("the search finds a page by keyboard", () =>
+  inTab(WIDE, async (tab) => {
+    await tab.goto("/docs/lessons/");
+    await tab.getByRole("combobox").fill("reproducing incident");
+    await tab.getByRole("option", { name: /Reproducing an incident/ }).first().waitFor();
+    await tab.keyboard.press("ArrowDown");
+    await tab.keyboard.press("Enter");
+    await tab.waitForURL(/\/docs\/debugging\.html/);
+  }));
+
+test("the laboratory links to the site, and the menu works on a phone", () =>
+  inTab(PHONE, async (tab) => {
+    await tab.goto("/");
+    await tab.getByTestId("open-lesson").waitFor();
+    await tab.keyboard.press("?");
+    await tab.getByTestId("docs").click();
+    await tab.getByRole("button", { name: "Menu" }).click();
+    await tab.getByRole("link", { name: "Glossary", exact: true }).click();
+    await tab.getByRole("heading", { name: "quorum", exact: true }).waitFor();
+  }));

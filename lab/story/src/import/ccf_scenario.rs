@@ -1,0 +1,360 @@
+//! Translates a scenario of CCF's Raft test driver into a scenario of the laboratory.
+//!
+//! The driver keeps messages in queues until a `dispatch` command, and clocks move only by `periodic`. So the scenario
+//! holds all messages between nodes except during a dispatch, and elections begin only by steps. Each step names its
+//! line. A command without a counterpart becomes a comment and a note; nothing stands in for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use super::convert::Converted;
+use super::reader::Document;
+use super::what_if::{MAX_NODES, quoted};
+
+/// The election timeout of the driver.
+const ELECTION_MS: u64 = 100;
+
+/// How long messages flow for `dispatch_all`: more than one heartbeat.
+const FLOW_MS: u64 = 12;
+
+/// The longest run, which stays below the scenario's election timeout.
+const MAX_RUN_MS: u64 = 1_000_000;
+
+const SETTINGS: &str = r#"disk = "10us"
+
+[network]
+latency = "20us"
+
+[protocol-config]
+election_timeout = ["1100s", "1200s"] # elections begin by steps only
+heartbeat = "10ms"
+pre_vote = false
+check_quorum = false
+
+[[client]]
+timeout = "500us" # it does not wait for a commit
+attempts = 1
+pause = "10us"
+"#;
+
+const DIFFERENCES: &str = "An expectation may fail where the cores differ. Our new leader appends an entry at once, and \
+    votes compare the log's end and not the last signature. A new voter catches up as a learner first. \
+    dispatch_single delivers all messages of its link.";
+
+/// Why the assertions after some point are left out: from there on the two cores rightly differ.
+const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make";
+const AFTER_RETIREMENT: &str = "it comes after a node was removed, and our core does that without CCF's retirement";
+const AFTER_STEP_DOWN: &str = "it depends on a leader that steps down without a quorum, which needs running clocks";
+
+/// Why a command gives no step.
+enum Omission {
+    NoCounterpart(&'static str),
+    Malformed,
+}
+
+#[derive(Default)]
+struct Script<'a> {
+    /// CCF's names of `n1`, `n2` and so on.
+    nodes: Vec<&'a str>,
+    first_voters: usize,
+    /// Times in milliseconds, and lines of TOML. An empty text is a hold, whose length is known only later.
+    steps: Vec<(u64, String)>,
+    /// When each hold ends, by its start.
+    holds: BTreeMap<u64, u64>,
+    now_ms: u64,
+    /// For each node, the time that has passed on its clock since the last dispatch.
+    silence_ms: BTreeMap<String, u64>,
+    voters: BTreeSet<String>,
+    /// The terms whose leaders have a name.
+    terms: BTreeSet<u64>,
+    has_session: bool,
+    /// The node that leads by the script's assertions, until another one times out.
+    sole_leader: Option<String>,
+    /// The node that timed out last.
+    rival: Option<String>,
+    /// Why assertions no longer apply.
+    differs: Option<&'static str>,
+}
+
+pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
+    let name = &document.name;
+    let mut script = Script::default();
+    let mut omitted: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
+    let mut comments = Vec::new();
+    script.hold();
+    for (number, line) in (1..).zip(document.text.lines().take_while(|line| !line.starts_with("===="))) {
+        let line = line.split('#').next().unwrap_or_default().trim();
+        let words: Vec<_> = line.split(',').map(str::trim).collect();
+        let mut comment = format!("# line {number}: {}", line.replace(char::is_control, " "));
+        let place = script.steps.len();
+        match script.command(words[0], &words[1..]) {
+            Ok(()) if line.is_empty() => continue,
+            Ok(()) => {}
+            Err(Omission::NoCounterpart(why)) => {
+                omitted.entry((words[0], why)).or_insert((0, number)).0 += 1;
+                comment += " (left out)";
+            }
+            Err(Omission::Malformed) => {
+                return Err(format!(
+                    "Line {number} of {name} has wrong arguments or names an unknown node; correct it."
+                ));
+            }
+        }
+        comments.push((place, comment));
+        if script.now_ms > MAX_RUN_MS || script.nodes.len() > MAX_NODES || comments.len() as u64 > MAX_RUN_MS {
+            return Err(format!(
+                "{name} needs over {MAX_NODES} nodes or {} s at line {number}; shorten it.",
+                MAX_RUN_MS / 1_000
+            ));
+        }
+    }
+    if script.first_voters == 0 {
+        return Err(format!("{name} starts no node; begin it with start_node or nodes."));
+    }
+    let note = |((command, why), (count, first)): ((&str, &str), (u64, u64))| {
+        format!("{} is left out ({count} ×, first at line {first}): {why}.", quoted(command))
+    };
+    let notes: Vec<_> = omitted.into_iter().map(note).chain([DIFFERENCES.to_owned()]).collect();
+    Ok(Converted { text: script.toml(name, &notes, comments), notes })
+}
+
+impl<'a> Script<'a> {
+    fn command(&mut self, command: &str, arguments: &[&'a str]) -> Result<(), Omission> {
+        match (command, arguments) {
+            ("start_node" | "nodes", [_, ..]) if self.first_voters == 0 => {
+                self.start(command == "start_node", arguments)
+            }
+            ("create_new_node", [name]) => drop(self.create(name)),
+            ("trust_node" | "trust_nodes", [term, names @ ..]) => self.change_voters(term, names, &[])?,
+            ("swap_node", [term, old, new]) => self.change_voters(term, &[new], &[old])?,
+            ("swap_nodes", [term, words @ ..]) => {
+                let after = |word| words.iter().copied().skip_while(move |it| *it != word).skip(1);
+                let group = |word| after(word).take_while(|it| !["in", "out"].contains(it)).collect::<Vec<_>>();
+                self.change_voters(term, &group("in"), &group("out"))?;
+            }
+            ("replicate_new_configuration", [term, names @ ..]) => {
+                let old: Vec<_> = self.nodes.iter().copied().filter(|name| !names.contains(name)).collect();
+                self.change_voters(term, names, &old)?;
+            }
+            ("replicate", [term, data]) => {
+                self.open_session();
+                let leader = self.leader(term)?;
+                self.step(format!("propose = {{ to = {leader}, set = {{ key = \"x\", value = {} }} }}", quoted(data)));
+            }
+            ("periodic_one", [name, ms]) => self.pass_time(&[self.node(name)?], ms)?,
+            ("periodic_all", [ms]) => self.pass_time(&Vec::from_iter(self.voters.clone()), ms)?,
+            ("connect" | "reconnect", [one, other]) => self.link("mend", &self.node(one)?, &self.node(other)?),
+            ("disconnect", [one, other]) => self.link("cut", &self.node(one)?, &self.node(other)?),
+            ("reconnect_node", [name]) => self.link("mend", &self.node(name)?, "\"rest\""),
+            ("disconnect_node", [name]) => self.link("cut", &self.node(name)?, "\"rest\""),
+            ("dispatch_all", []) => self.flow(),
+            ("dispatch_all_once", []) => self.messages("deliver", &[])?,
+            ("dispatch_one", [_]) | ("dispatch_single", [_, _]) => self.messages("deliver", arguments)?,
+            ("drop_pending", [_]) | ("drop_pending_to", [_, _]) => self.messages("drop", arguments)?,
+            ("loop_until_sync", []) => {
+                self.step("heal = true".into());
+                (0..3).for_each(|_| self.flow());
+                self.expect("agree = true")?;
+            }
+            ("assert_state_sync", []) => self.expect("agree = true")?,
+            ("assert_commit_safety", [_]) => self.step("expect = { invariant = \"any\" }".into()),
+            ("assert_is_primary", [name]) => self.expect_role(name, "leader")?,
+            ("assert_is_backup", [name]) => self.expect_role(name, "follower")?,
+            ("assert_is_candidate", [name]) => self.expect_role(name, "candidate")?,
+            ("assert_detail", [name, "leadership_state", role @ ("Leader" | "Follower" | "Candidate")]) => {
+                self.expect_role(name, &role.to_lowercase())?;
+            }
+            ("pre_vote_enabled", ["true"]) => {
+                self.differs = Some(AFTER_PRE_VOTE);
+                return Err(Omission::NoCounterpart(reason(command)));
+            }
+            // These only print.
+            ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _)
+            | ("pre_vote_enabled", ["false"]) => {}
+            _ => return Err(Omission::NoCounterpart(reason(command))),
+        }
+        Ok(())
+    }
+
+    /// `start_node` makes its node the leader. `nodes` makes followers without links.
+    fn start(&mut self, leads: bool, names: &[&'a str]) {
+        self.voters = names.iter().map(|name| self.create(name)).collect();
+        self.first_voters = self.nodes.len();
+        if leads {
+            self.step("timeout = \"n1\"".into());
+            self.sole_leader = self.voters.first().cloned();
+            self.open_session();
+        } else if self.voters.len() > 1 {
+            self.link("cut", "\"all\"", "\"all\"");
+        }
+    }
+
+    fn create(&mut self, name: &'a str) -> String {
+        if !self.nodes.contains(&name) && self.nodes.len() <= MAX_NODES {
+            self.nodes.push(name);
+        }
+        self.node(name).unwrap_or_default()
+    }
+
+    /// The node's name in the laboratory, in quotes.
+    fn node(&self, name: &str) -> Result<String, Omission> {
+        let place = self.nodes.iter().position(|known| *known == name).ok_or(Omission::Malformed)?;
+        Ok(format!("\"n{}\"", place + 1))
+    }
+
+    /// The selector for the leader of one of CCF's terms: the node that leads when the term is first used.
+    fn leader(&mut self, term: &str) -> Result<String, Omission> {
+        if term == "latest" {
+            return Ok("\"foremost\"".into());
+        }
+        let term: u64 = term.parse().map_err(|_| Omission::Malformed)?;
+        if self.terms.insert(term) {
+            self.step(format!("bind = {{ leader-of-{term} = \"foremost\" }}\nexpect = {{ invariant = \"any\" }}"));
+        }
+        Ok(format!("\"leader-of-{term}\""))
+    }
+
+    /// A client's first request needs a commit for its session, so messages flow during it.
+    fn open_session(&mut self) {
+        if !std::mem::replace(&mut self.has_session, true) {
+            self.flow_with("propose = { to = \"foremost\", get = \"x\" }".into());
+        }
+    }
+
+    fn change_voters(&mut self, term: &str, joining: &[&'a str], leaving: &[&str]) -> Result<(), Omission> {
+        let leader = self.leader(term)?;
+        let mut joining: Vec<_> = joining.iter().map(|name| self.create(name)).collect();
+        let mut leaving = leaving.iter().map(|name| self.node(name)).collect::<Result<Vec<_>, _>>()?;
+        joining.retain(|node| self.voters.insert(node.clone()));
+        leaving.retain(|node| self.voters.remove(node));
+        self.differs = self.differs.or((!leaving.is_empty()).then_some(AFTER_RETIREMENT));
+        let list =
+            |key: &str, nodes: &[String]| (!nodes.is_empty()).then(|| format!(", {key} = [{}]", nodes.join(", ")));
+        if let Some(add) = list("add", &joining) {
+            joining.iter().for_each(|node| self.link("mend", node, "\"rest\""));
+            self.flow_with(format!("members = {{ to = {leader}{add} }}"));
+        }
+        let change: String = [list("promote", &joining), list("remove", &leaving)].into_iter().flatten().collect();
+        if !change.is_empty() {
+            self.step(format!("members = {{ to = {leader}{change} }}"));
+        }
+        Ok(())
+    }
+
+    /// A node times out when its clock has moved by the election timeout since the last dispatch.
+    fn pass_time(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
+        let ms = u64::from(ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
+        self.now_ms += ms;
+        for node in nodes {
+            if !self.voters.contains(node) {
+                return Err(Omission::NoCounterpart("a node without a vote has no timer in our core"));
+            }
+            let silence = self.silence_ms.remove(node).unwrap_or(0) + ms;
+            if silence >= ELECTION_MS {
+                self.step(format!("timeout = {node}"));
+                self.sole_leader.take_if(|leader| leader != node);
+                self.rival = Some(node.clone());
+            } else {
+                self.silence_ms.insert(node.clone(), silence);
+            }
+        }
+        Ok(())
+    }
+
+    fn link(&mut self, verb: &str, one: &str, other: &str) {
+        self.step(format!("{verb} = {{ between = {one}, and = {other} }}"));
+    }
+
+    /// Delivers or drops the held messages: all, those of a sender, or those from a sender to a receiver.
+    fn messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
+        let end = |place: usize| names.get(place).map_or(Ok("\"all\"".into()), |name| self.node(name));
+        self.step(format!("{verb} = {{ from = {}, to = {} }}", end(0)?, end(1)?));
+        Ok(())
+    }
+
+    fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
+        let node = self.node(name)?;
+        if role == "leader" {
+            self.sole_leader = self.sole_leader.take().or_else(|| self.rival.take_if(|rival| *rival == node));
+        } else if self.sole_leader.as_ref() == Some(&node) {
+            self.differs.get_or_insert(AFTER_STEP_DOWN);
+        }
+        self.expect(&format!("role = {{ node = {node}, is = \"{role}\" }}"))
+    }
+
+    fn expect(&mut self, fact: &str) -> Result<(), Omission> {
+        if let Some(why) = self.differs {
+            return Err(Omission::NoCounterpart(why));
+        }
+        self.step(format!("expect = {{ {fact} }}"));
+        Ok(())
+    }
+
+    fn step(&mut self, toml: String) {
+        self.now_ms += 1;
+        self.steps.push((self.now_ms, toml));
+    }
+
+    fn flow(&mut self) {
+        self.flow_with(String::new());
+    }
+
+    /// Ends the hold, delivers what it held, and lets messages flow for a while. The step takes place during that.
+    fn flow_with(&mut self, step: String) {
+        self.end_hold();
+        self.step("deliver = { from = \"all\", to = \"all\" }".into());
+        if !step.is_empty() {
+            self.step(step);
+        }
+        self.now_ms += FLOW_MS;
+        self.silence_ms.clear();
+        self.hold();
+    }
+
+    fn hold(&mut self) {
+        self.step(String::new());
+        self.holds.insert(self.now_ms, self.now_ms);
+    }
+
+    fn end_hold(&mut self) {
+        self.holds.last_entry().into_iter().for_each(|mut hold| *hold.get_mut() = self.now_ms);
+    }
+
+    fn toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
+        self.end_hold();
+        let names: Vec<_> = (1..).zip(&self.nodes).map(|(node, name)| format!("n{node} is node {name}")).collect();
+        let about = format!("Translated from a scenario of CCF: {}.", names.join(", "));
+        let mut toml: String = notes.iter().map(|note| ["# ", note, "\n"].concat()).collect();
+        let _ = writeln!(toml, "name = {}\nabout = {}\nprotocol = \"raft\"", quoted(name), quoted(&about));
+        let _ = writeln!(toml, "nodes = {}\nvoters = {}", self.nodes.len(), self.first_voters);
+        let _ = writeln!(toml, "until = \"{}ms\"\n{SETTINGS}", self.now_ms + 1);
+        let mut comments = comments.into_iter().peekable();
+        for (place, (at, step)) in self.steps.iter().enumerate() {
+            while let Some((_, comment)) = comments.next_if(|(first, _)| *first <= place) {
+                let _ = writeln!(toml, "{comment}");
+            }
+            // A hold lasts until just before the step after its end.
+            let hold = self.holds.get(at).map(|until| (until - at) * 1_000 + 999);
+            let hold = hold.map(|us| format!("hold = {{ from = \"all\", to = \"all\", for = \"{us}us\" }}"));
+            let _ = writeln!(toml, "[[step]]\nat = \"{at}ms\"\n{}\n", hold.as_ref().unwrap_or(step));
+        }
+        comments.for_each(|(_, comment)| toml += &(comment + "\n"));
+        toml + "[[expect]]\nalways = true\ninvariant = \"any\"\n"
+    }
+}
+
+fn reason(command: &str) -> &'static str {
+    match command {
+        "emit_signature" => "our core commits without signatures",
+        "assert_commit_idx" | "assert_config" | "assert_absent_config" => {
+            "our log has other entries, so indexes differ"
+        }
+        "assert_detail" | "assert_!detail" => {
+            "of a node's details only its being leader, follower or candidate is translated"
+        }
+        "cleanup_nodes" => "our core removes a node in one change, without retirement",
+        "pre_vote_enabled" => "our pre-vote needs running clocks, and this scenario moves them by steps",
+        "shuffle_one" | "shuffle_all" => "no step reorders held messages",
+        _ => "the translation does not know this command with these arguments",
+    }
+}

@@ -1,0 +1,156 @@
+//! Writes the input in another format, where that format can hold it.
+
+use std::str::FromStr;
+
+use super::format::Format;
+use super::reader::{Document, Reader};
+use super::{behaviour, ccf_scenario, itf, jepsen, own_trace, porcupine, shiviz_writer, tlc};
+
+/// A format that can be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// The JSON of a story, from everything that opens.
+    Story,
+    /// A ShiViz log, from everything with messages.
+    ShiViz,
+    /// A Jepsen history, from Porcupine's data.
+    Jepsen,
+    /// Porcupine's data, from a Jepsen history.
+    Porcupine,
+    /// ITF, from a TLC counterexample.
+    Itf,
+    /// A Quorumscope scenario, from a CCF scenario.
+    Scenario,
+}
+
+impl Target {
+    /// All targets.
+    pub const ALL: [Self; 6] = [Self::Story, Self::ShiViz, Self::Jepsen, Self::Porcupine, Self::Itf, Self::Scenario];
+
+    /// Its name on a command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Story => "story",
+            Self::ShiViz => "shiviz",
+            Self::Jepsen => "jepsen",
+            Self::Porcupine => "porcupine",
+            Self::Itf => "itf",
+            Self::Scenario => "scenario",
+        }
+    }
+}
+
+impl FromStr for Target {
+    type Err = ConvertError;
+
+    fn from_str(name: &str) -> Result<Self, ConvertError> {
+        let target = Self::ALL.into_iter().find(|target| target.name() == name);
+        target.ok_or_else(|| ConvertError::UnknownTarget(name.to_owned()))
+    }
+}
+
+/// The result of a conversion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Converted {
+    /// The new file.
+    pub text: String,
+    /// What was left out or is wrong with the input, one sentence each.
+    pub notes: Vec<String>,
+}
+
+/// Why nothing was written.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConvertError {
+    /// No target has this name.
+    #[error("there is no format \"{0}\"; choose {all}", all = names(&Target::ALL))]
+    UnknownTarget(String),
+    /// The target cannot hold the input.
+    #[error("{} cannot hold this input; convert it to {}", target.name(), names(possible))]
+    CannotHold {
+        /// What was asked for.
+        target: Target,
+        /// The targets that can hold it.
+        possible: Vec<Target>,
+    },
+    /// The input cannot be read; the sentence says why.
+    #[error("{0}")]
+    Input(String),
+}
+
+fn names(targets: &[Target]) -> String {
+    targets.iter().map(|target| target.name()).collect::<Vec<_>>().join(" or ")
+}
+
+/// Writes all files that were pushed to `input` as one file of another format.
+///
+/// # Errors
+/// If the input cannot be read, or if the target cannot hold it.
+pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertError> {
+    let document = input.only_document();
+    // The target that holds more of this format than a story does.
+    let direct = document.and_then(|document| match document.format {
+        Format::Jepsen => Some(Target::Porcupine),
+        Format::Porcupine => Some(Target::Jepsen),
+        Format::Tlc => Some(Target::Itf),
+        Format::CcfScenario => Some(Target::Scenario),
+        Format::OwnTrace => Some(Target::ShiViz),
+        Format::Story
+        | Format::EtcdTrace
+        | Format::CcfTrace
+        | Format::Otlp
+        | Format::ShiViz
+        | Format::Itf
+        | Format::OwnScenario => None,
+    });
+    if let Some(document) = document.filter(|_| direct == Some(target)) {
+        let mut converted = directly(document, target).map_err(ConvertError::Input)?;
+        converted.notes.extend_from_slice(input.problems());
+        return Ok(converted);
+    }
+    let opens = document.is_none_or(|document| !matches!(document.format, Format::CcfScenario | Format::OwnTrace));
+    let story = input.finish();
+    if opens && story.lanes.is_empty() && story.values.is_empty() {
+        let problem = story.problems.into_iter().next();
+        return Err(ConvertError::Input(problem.unwrap_or_else(|| "The input holds nothing to convert.".into())));
+    }
+    let possible = [opens.then_some(Target::Story), (!story.arrows.is_empty()).then_some(Target::ShiViz), direct];
+    if !possible.contains(&Some(target)) {
+        return Err(ConvertError::CannotHold { target, possible: possible.into_iter().flatten().collect() });
+    }
+    let text = match target {
+        Target::ShiViz => shiviz_writer::write(&story),
+        _ => serde_json::to_string(&story).map_err(|error| error.to_string()),
+    };
+    Ok(Converted { text: text.map_err(ConvertError::Input)?, notes: story.problems })
+}
+
+/// Converts a document to the one target that belongs to its format.
+fn directly(document: &Document, target: Target) -> Result<Converted, String> {
+    let name = &document.name;
+    let (text, story, note) = match target {
+        Target::Scenario => return ccf_scenario::translate(document),
+        Target::Itf => {
+            let behaviour = tlc::read(&document.text);
+            let note = "TLC's JSON loses types, so sets become lists, and functions over names become records.";
+            (itf::write(&behaviour, name), behaviour::draw(document, &behaviour)?, note)
+        }
+        Target::Porcupine => {
+            let history = jepsen::operations(document);
+            let note = "Failed operations and the nemesis are left out, and the data holds no linearization.";
+            (porcupine::write(&history), history.draft.finish()?, note)
+        }
+        Target::Jepsen => {
+            let history = porcupine::operations(document);
+            let text = jepsen::write(&history);
+            let story = history.draft.finish()?;
+            let refusal = || format!("{name} has other operations than those of a register; convert it to story.");
+            (text.ok_or_else(refusal)?, story, "Annotations and Porcupine's linearizations are left out.")
+        }
+        Target::ShiViz | Target::Story => {
+            let story = own_trace::read(document)?;
+            (shiviz_writer::write(&story)?, story, "Only the messages between nodes are written.")
+        }
+    };
+    Ok(Converted { text, notes: story.problems.into_iter().chain([note.to_owned()]).collect() })
+}

@@ -1,0 +1,191 @@
+//! What all readers of documents share: lanes by name, quoted lines, and the finishing of a story.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    Arrow, At, Axis, Check, Lane, LaneId, LaneKind, Line, LineId, Mark, MarkKind, Span, SpanKind, Story, Value,
+};
+
+use super::merge::{self, MAX_AT};
+use super::reader::Document;
+
+/// No picture shows more lanes, and a vector clock grows with their number.
+pub(crate) const MAX_LANES: usize = 1_024;
+
+/// How many bytes of a line or a value are kept. An event of a state trace has about 450.
+const MAX_TEXT_BYTES: usize = 600;
+
+/// Lines are counted once for each block of this size. An index of all lines could be larger than its text.
+const BLOCK_BYTES: usize = 256;
+
+/// A story that is being written from documents of one format.
+pub(crate) struct Draft<'a> {
+    pub(crate) story: Story,
+    documents: &'a [Document],
+    /// For each document: how many lines have ended before each of its blocks.
+    lines_before: Vec<Vec<usize>>,
+    lanes: BTreeMap<String, LaneId>,
+    /// The present value of each variable.
+    values: BTreeMap<(Option<LaneId>, String), String>,
+    /// For each document: how many parts cannot be read, and the line of the first.
+    unread: Vec<(u64, u64)>,
+}
+
+impl<'a> Draft<'a> {
+    pub(crate) fn new(documents: &'a [Document], axis: Axis) -> Self {
+        let formats = documents.iter().take(1).map(|document| document.format.name().to_owned()).collect();
+        let files = documents.iter().map(|document| document.name.clone()).collect();
+        let count = |before: &mut usize, block| Some(std::mem::replace(before, *before + newlines(block)));
+        let index = |document: &'a Document| document.text.as_bytes().chunks(BLOCK_BYTES).scan(0, count).collect();
+        Self {
+            story: Story { formats, axis, files, ..Story::default() },
+            documents,
+            lines_before: documents.iter().map(index).collect(),
+            lanes: BTreeMap::new(),
+            values: BTreeMap::new(),
+            unread: vec![(0, 0); documents.len()],
+        }
+    }
+
+    /// The lane with this name; it is new if there is none.
+    pub(crate) fn lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
+        if let Some(lane) = self.lanes.get(name) {
+            return *lane;
+        }
+        let lane = LaneId(self.story.lanes.len() as u32);
+        self.story.lanes.push(Lane { name: cut(name), kind, ..Lane::default() });
+        self.lanes.insert(name.to_owned(), lane);
+        lane
+    }
+
+    pub(crate) fn name(&self, lane: LaneId) -> &str {
+        &self.story.lanes[lane.0 as usize].name
+    }
+
+    /// The file and the line where this slice of a document begins.
+    fn locate(&self, slice: &str) -> (usize, u64) {
+        let holds = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
+        let Some(file) = self.documents.iter().position(holds) else { return (0, 1) };
+        let offset = slice.as_ptr().addr() - self.documents[file].text.as_ptr().addr();
+        let within = newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
+        (file, (self.lines_before[file][offset / BLOCK_BYTES] + within) as u64 + 1)
+    }
+
+    /// Quotes a slice of a document. Two values on one line get two ids, so that each can be outlined alone.
+    pub(crate) fn quote(&mut self, slice: &str) -> LineId {
+        let (file, number) = self.locate(slice);
+        let text = if slice.contains('\n') {
+            let lines = slice.lines().map(str::trim).take(MAX_TEXT_BYTES);
+            cut(&lines.collect::<Vec<_>>().join(" "))
+        } else {
+            cut(slice)
+        };
+        self.story.lines.push(Line { file: file as u32, number, text });
+        LineId(self.story.lines.len() as u32 - 1)
+    }
+
+    /// Counts a slice that cannot be read. Each file gets one sentence for all of them.
+    pub(crate) fn skip(&mut self, slice: &str) {
+        let (file, number) = self.locate(slice);
+        let (count, first) = &mut self.unread[file];
+        *first = if *count == 0 { number } else { number.min(*first) };
+        *count += 1;
+    }
+
+    pub(crate) fn span(&mut self, lane: LaneId, times: (At, At), kind: SpanKind, text: &str, lines: Vec<LineId>) {
+        let (from, until) = (times.0, times.1.max(times.0));
+        self.story.spans.push(Span { lane, from, until, kind, term: None, text: cut(text), lines });
+    }
+
+    pub(crate) fn mark(&mut self, lane: Option<LaneId>, at: At, kind: MarkKind, text: &str, line: LineId) {
+        self.story.marks.push(Mark { lane, at, kind, text: cut(text), count: 1, lines: vec![line] });
+    }
+
+    pub(crate) fn arrow(&mut self, from: (LaneId, At), to: (LaneId, Option<At>), text: &str, lines: Vec<LineId>) {
+        self.story.arrows.push(Arrow { from: from.0, to: to.0, sent: from.1, received: to.1, text: cut(text), lines });
+    }
+
+    /// Records a value if it differs from the variable's last one.
+    pub(crate) fn value(&mut self, lane: Option<LaneId>, at: At, name: &str, value: String) {
+        let key = (lane, name.to_owned());
+        if self.values.get(&key) != Some(&value) {
+            self.story.values.push(Value { lane, at, name: cut(name), value: cut(&value) });
+            self.values.insert(key, value);
+        }
+    }
+
+    pub(crate) fn has_value(&self, lane: Option<LaneId>, name: &str) -> bool {
+        self.values.contains_key(&(lane, name.to_owned()))
+    }
+
+    /// Records a check that holds with the sentence `holds`, unless there is a violation.
+    pub(crate) fn check(&mut self, name: &str, holds: &str, violation: Option<Violation>) {
+        let check = Check { name: name.into(), holds: Some(true), text: holds.into(), at: None, lines: Vec::new() };
+        self.story.checks.push(match violation {
+            Some(Violation { at, text, lines }) => Check { holds: Some(false), text, at: Some(at), lines, ..check },
+            None => check,
+        });
+    }
+
+    /// The story, or a sentence that says why there is none.
+    pub(crate) fn finish(self) -> Result<Story, String> {
+        let mut story = self.story;
+        let (files, format) = (story.files.join(", "), story.formats.concat());
+        if story.lanes.len() > MAX_LANES {
+            return Err(format!("{files} needs more than {MAX_LANES} lanes; open a part of it."));
+        }
+        if story.lanes.is_empty() && story.values.is_empty() {
+            return Err(format!("{files} ({format}) holds nothing that can be read; check that the file is complete."));
+        }
+        for (file, (count, first)) in story.files.iter().zip(self.unread) {
+            story.problems.extend(match count {
+                0 => None,
+                1 => Some(format!("Line {first} of {file} is cut off or damaged and is left out.")),
+                _ => Some(format!(
+                    "{count} entries of {file} cannot be read and are left out, the first at line {first}."
+                )),
+            });
+        }
+        let mut times = Vec::new();
+        merge::each_time(&mut story, |at| {
+            *at = (*at).clamp(-MAX_AT, MAX_AT);
+            times.push(*at);
+        });
+        // The first two are the story's own begin and end.
+        let times = || times.iter().skip(2).copied();
+        (story.begin, story.end) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
+        // Shorter names first: n2 comes before n10.
+        merge::order_lanes(&mut story, |name| (name.len(), name.to_owned()));
+        merge::sort(&mut story);
+        Ok(story)
+    }
+}
+
+/// The first point at which a property stops holding.
+pub(crate) struct Violation {
+    pub(crate) at: At,
+    pub(crate) text: String,
+    pub(crate) lines: Vec<LineId>,
+}
+
+fn newlines(bytes: &[u8]) -> usize {
+    bytes.iter().filter(|byte| **byte == b'\n').count()
+}
+
+/// Text of bounded length.
+pub(crate) fn cut(text: &str) -> String {
+    match text.floor_char_boundary(MAX_TEXT_BYTES) {
+        end if end < text.len() => format!("{}…", &text[..end]),
+        _ => text.to_owned(),
+    }
+}
+
+/// A JSON string without its quotes, or any other value as JSON.
+pub(crate) fn plain(value: &serde_json::Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// A whole number that is written as a number or as a string.
+pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
+    plain(value).parse().ok()
+}

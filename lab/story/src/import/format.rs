@@ -1,0 +1,109 @@
+//! Tells a file's format from its first bytes. A file that has none of these formats goes to the readers of logs.
+
+use super::slices::Notation::{Edn, Json};
+
+/// Parts of lines that only Jepsen writes: a call, or the name of a logger in a file or on the console.
+const JEPSEN_SIGNS: [&str; 6] =
+    ["\t:invoke\t", ":type :invoke", "] jepsen.", " - jepsen.", " jepsen.util - ", " jepsen.core - "];
+
+/// The formats that are read whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Format {
+    Story,
+    EtcdTrace,
+    CcfTrace,
+    Otlp,
+    Jepsen,
+    Porcupine,
+    ShiViz,
+    Itf,
+    Tlc,
+    CcfScenario,
+    OwnTrace,
+    OwnScenario,
+}
+
+impl Format {
+    /// The name for people.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Story => "saved story",
+            Self::EtcdTrace => "etcd-io/raft state trace",
+            Self::CcfTrace => "CCF trace",
+            Self::Otlp => "OTLP/JSON spans",
+            Self::Jepsen => "Jepsen history",
+            Self::Porcupine => "Porcupine history",
+            Self::ShiViz => "ShiViz log",
+            Self::Itf => "ITF trace",
+            Self::Tlc => "TLC counterexample",
+            Self::CcfScenario => "CCF scenario",
+            Self::OwnTrace => "Quorumscope trace",
+            Self::OwnScenario => "Quorumscope scenario",
+        }
+    }
+
+    /// The format of a file that begins with this text.
+    pub(crate) fn of(head: &str) -> Option<Self> {
+        let head = head.trim_start_matches('\u{feff}');
+        Self::of_document(head).or_else(|| head.lines().find_map(Self::of_line)).or_else(|| Self::of_script(head))
+    }
+
+    fn of_document(head: &str) -> Option<Self> {
+        let text = head.trim_start();
+        if text.starts_with('<') && text.contains("<title>Porcupine") || text.starts_with("const data = {") {
+            return Some(Self::Porcupine);
+        }
+        let mut first = Edn.values(text).next()?;
+        if first.starts_with(['[', '(']) {
+            first = Edn.items(first).next()?;
+        }
+        if [Edn, Json].iter().any(|notation| ["process", "f"].iter().all(|key| notation.field(first, key).is_some())) {
+            return Some(Self::Jepsen);
+        }
+        Json.fields(text).find_map(|(key, value)| match key {
+            "quorumscope_trace" => Some(Self::OwnTrace),
+            "axis" | "lanes" => Some(Self::Story),
+            "resourceSpans" | "resource_spans" => Some(Self::Otlp),
+            "Partitions" => Some(Self::Porcupine),
+            "counterexample" => Some(Self::Tlc),
+            "action" | "state" if value.strip_prefix('[')?.trim_start().starts_with('[') => Some(Self::Tlc),
+            "#meta" | "states" => Some(Self::Itf),
+            _ => None,
+        })
+    }
+
+    /// Traces may stand between other lines of a log.
+    fn of_line(line: &str) -> Option<Self> {
+        let has = |text| line.contains(text);
+        if has("\"nid\"") && has("\"role\"") {
+            Some(Self::EtcdTrace)
+        } else if has("\"raft_trace\"") {
+            Some(Self::CcfTrace)
+        } else if has("(?<clock>") {
+            Some(Self::ShiViz)
+        } else if JEPSEN_SIGNS.into_iter().any(has) {
+            Some(Self::Jepsen)
+        } else {
+            None
+        }
+    }
+
+    fn of_script(head: &str) -> Option<Self> {
+        let mut lines = head.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let is_start = |command| ["start_node", "nodes", "pre_vote_enabled", "create_new_node"].contains(&command);
+        if lines.clone().next()?.split_once(',').is_some_and(|(command, _)| is_start(command)) {
+            Some(Self::CcfScenario)
+        } else if lines.clone().take(2).any(is_clock_line) {
+            Some(Self::ShiViz)
+        } else {
+            let sets_protocol = |line: &str| line.split_once('=').is_some_and(|(key, _)| key.trim() == "protocol");
+            lines.any(sets_protocol).then_some(Self::OwnScenario)
+        }
+    }
+}
+
+/// Whether this is a host and its vector clock, as `n1 {"n1":1}`.
+pub(crate) fn is_clock_line(line: &str) -> bool {
+    let own = line.split_once(' ').and_then(|(host, clock)| Json.field(clock, host));
+    own.is_some_and(|count| count.parse::<u64>().is_ok())
+}

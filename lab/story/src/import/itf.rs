@@ -1,0 +1,95 @@
+//! Reads and writes the Informal Trace Format of Apalache and Quint, and looks into its values.
+//!
+//! Values stay JSON. The crate `itf` is not used: it refuses a file without `#meta` and keeps no line numbers. The JSON
+//! parser refuses a nesting deeper than 128, which bounds the recursion here.
+
+use crate::At;
+use serde_json::{Map, Value, json};
+
+use super::behaviour::{Behaviour, State};
+use super::draft::plain;
+use super::slices::Notation::Json;
+
+pub(crate) fn read(text: &str) -> Behaviour<'_> {
+    let mut behaviour = Behaviour::default();
+    let trace = text.trim_start();
+    for (number, text) in (0..).zip(Json.list(trace, "states")) {
+        let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
+            behaviour.damaged.push(text);
+            continue;
+        };
+        let meta = variables.remove("#meta").unwrap_or_default();
+        // Quint writes the action and its random choices as variables. A choice that it did not make is `None`.
+        let picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
+        let picks = picks.as_object().into_iter().flatten().filter(|(_, pick)| pick["tag"] == "Some");
+        let picks = picks.map(|(name, pick)| (name.clone(), show(&pick["value"]))).collect();
+        let action = variables.remove("mbt::actionTaken").or_else(|| meta.get("action").cloned());
+        behaviour.states.push(State { number, text, variables, action: action.map(|name| (plain(&name), picks)) });
+    }
+    behaviour.lasso = Json.field(trace, "loop").and_then(|text| Some((text.parse().ok()?, text)));
+    behaviour
+}
+
+pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
+    let state = |(index, state): (usize, &State<'_>)| {
+        let mut meta = json!({ "index": index });
+        state.action.iter().for_each(|(name, _)| meta["action"] = name.as_str().into());
+        Value::Object([("#meta".to_owned(), meta)].into_iter().chain(state.variables.clone()).collect())
+    };
+    let mut trace = json!({
+        "#meta": { "format": "ITF", "source": source },
+        "vars": behaviour.states.iter().take(1).flat_map(|state| state.variables.keys()).collect::<Vec<_>>(),
+        "states": behaviour.states.iter().enumerate().map(state).collect::<Vec<_>>(),
+    });
+    let index = |number: At| behaviour.states.iter().position(|state| state.number == number);
+    behaviour.lasso.and_then(|(back, _)| index(back)).into_iter().for_each(|index| trace["loop"] = index.into());
+    trace.to_string()
+}
+
+/// The fields of a record.
+pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
+    let is_variant = value.get("tag").is_some() && value.get("value").is_some();
+    value
+        .as_object()
+        .filter(|fields| !is_variant && !fields.is_empty() && !fields.keys().any(|key| key.starts_with('#')))
+}
+
+/// The arguments and results of a value that may be a function: a map, a record, or a sequence counted from 1.
+pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
+    match (value["#map"].as_array(), fields(value), value.as_array()) {
+        (Some(pairs), ..) => pairs.iter().map(|pair| (show(&pair[0]), &pair[1])).collect(),
+        (_, Some(fields), _) => fields.iter().map(|(key, value)| (key.clone(), value)).collect(),
+        (.., items) => {
+            (1..).zip(items.into_iter().flatten()).map(|(key, item): (u64, _)| (key.to_string(), item)).collect()
+        }
+    }
+}
+
+/// The items of a set or a sequence, or the keys of a map, as in a bag.
+pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    let keys = value["#map"].as_array().into_iter().flatten().map(|pair| &pair[0]);
+    value.get("#set").unwrap_or(value).as_array().into_iter().flatten().chain(keys)
+}
+
+/// A value as people read it.
+pub(crate) fn show(value: &Value) -> String {
+    let list = |items: &Value| items.as_array().into_iter().flatten().map(show).collect::<Vec<_>>().join(", ");
+    let pairs = |sign: &str| {
+        let pairs: Vec<_> = entries(value).iter().map(|(key, value)| format!("{key}{sign}{}", show(value))).collect();
+        format!("{{{}}}", pairs.join(", "))
+    };
+    let Some(object) = value.as_object() else {
+        return if value.is_array() { format!("[{}]", list(value)) } else { plain(value) };
+    };
+    match object.iter().next().map(|(key, inner)| (key.as_str(), inner)) {
+        Some(("#bigint" | "#unserializable", inner)) => plain(inner),
+        Some(("#set", items)) => format!("{{{}}}", list(items)),
+        Some(("#tup", items)) => format!("({})", list(items)),
+        Some(("#map", _)) => pairs(" → "),
+        Some(("tag", tag)) if fields(value).is_none() => match show(&value["value"]).as_str() {
+            "()" | "{}" | "U_OF_UNIT" => plain(tag),
+            inner => format!("{}({inner})", plain(tag)),
+        },
+        _ => pairs(": "),
+    }
+}

@@ -1,0 +1,336 @@
+//! Reads and writes Jepsen histories.
+//!
+//! A history is a sequence of maps in EDN or JSON, with or without a vector around it, or it is Jepsen's log with one
+//! line for each call and each answer. `:info` means an unknown outcome for a client, and is normal for the nemesis.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use crate::time::wall_time;
+use crate::{At, Axis, LaneKind, LineId, MarkKind, SpanKind, Story};
+
+use super::draft::{Draft, MAX_LANES};
+use super::history::{Action, History, NIL, Operation, Outcome, Point};
+use super::merge;
+use super::reader::Document;
+use super::slices::Notation::{self, Edn, Json};
+use super::slices::bare;
+
+/// A call or an answer, as slices of the file.
+#[derive(Clone, Copy)]
+struct Entry<'a> {
+    text: &'a str,
+    process: &'a str,
+    /// `None` for a call.
+    outcome: Option<Outcome>,
+    f: &'a str,
+    key: Option<&'a str>,
+    value: &'a str,
+    elapsed: Option<At>,
+    wall: Option<At>,
+}
+
+/// Reads histories. A test's log and its `history.edn` hold the same operations; then the log gives the wall time.
+pub(crate) fn read(documents: &[Document], start: Option<At>) -> Vec<Result<Story, String>> {
+    let mut files: Vec<_> = documents.iter().map(|document| (document, entries(&document.text))).collect();
+    files.sort_by_key(|(_, (entries, _))| entries.first().map(|it| (it.elapsed.is_some(), it.wall.is_some())));
+    let mut stories = Vec::new();
+    while let Some((document, (entries, damaged))) = files.pop() {
+        let is_copy = |other: &[Entry<'_>]| !other.is_empty() && calls(other) == calls(&entries);
+        let copies: Vec<_> = files.extract_if(.., |(_, (other, _))| is_copy(other)).collect();
+        let logged = copies.iter().map(|(_, (other, _))| other).chain([&entries]).find_map(|all| all.first()?.wall);
+        let story = history(document, &entries, &damaged).draw("process").finish().map(|mut story| {
+            let first = entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
+            if let (Axis::Elapsed, None, Some(wall)) = (story.axis, start, logged) {
+                merge::place(&mut story, wall - first);
+                story.missing.push("Jepsen's log tells no time zone, so its times count as UTC.".into());
+            }
+            story
+        });
+        stories.push(story);
+    }
+    stories
+}
+
+/// The operations of one file.
+pub(crate) fn operations(document: &Document) -> History<'_> {
+    let (entries, damaged) = entries(&document.text);
+    history(document, &entries, &damaged)
+}
+
+/// What each process called. Threads write their log lines in an order of their own.
+fn calls<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
+    let mut calls: Vec<_> = entries.iter().filter(|it| it.outcome.is_none()).map(|it| (it.process, it.f)).collect();
+    calls.sort_unstable();
+    calls
+}
+
+/// The entries of a file, and its parts that are damaged.
+fn entries(text: &str) -> (Vec<Entry<'_>>, Vec<&str>) {
+    let (mut entries, mut damaged) = (Vec::new(), Vec::new());
+    let first = Edn.values(text).next().unwrap_or_default();
+    let is_list = first.starts_with(['[', '(']) && Edn.items(first).next().is_some_and(|item| item.starts_with('{'));
+    if !is_list && !first.starts_with('{') {
+        return (text.lines().filter_map(logged).collect(), damaged);
+    }
+    let is_json = first.trim_start_matches(['[', '{', ' ', '\n', '\t']).starts_with('"');
+    let notation = if is_json { Json } else { Edn };
+    let mut rest = if is_list { &text[first.as_ptr().addr() - text.as_ptr().addr() + 1..] } else { text };
+    // A map that is cut off runs on into the next ones. Each try after that reads one line, so that time stays linear.
+    while let Some((map, after)) = notation.first(rest) {
+        match entry(notation, map) {
+            Some(entry) => entries.push(entry),
+            None if after.is_empty() && map.contains('\n') => {
+                for line in map.lines().filter_map(|line| notation.values(line).next()) {
+                    entry(notation, line).map_or_else(|| damaged.push(line), |entry| entries.push(entry));
+                }
+            }
+            None => damaged.push(map),
+        }
+        rest = after;
+    }
+    (entries, damaged)
+}
+
+fn outcome(word: &str) -> Option<Option<Outcome>> {
+    match bare(word) {
+        "invoke" => Some(None),
+        "ok" => Some(Some(Outcome::Done)),
+        "fail" => Some(Some(Outcome::Failed)),
+        "info" => Some(Some(Outcome::Unknown)),
+        _ => None,
+    }
+}
+
+fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
+    let fields: BTreeMap<_, _> = notation.fields(map).collect();
+    let field = |key| fields.get(key).copied();
+    if !notation.is_closed(map) {
+        return None;
+    }
+    Some(Entry {
+        text: map,
+        process: bare(field("process")?),
+        outcome: outcome(field("type")?)?,
+        f: bare(field("f")?),
+        key: field("key"),
+        value: field("value").unwrap_or(NIL),
+        elapsed: field("time").and_then(|time| time.parse::<At>().ok()).map(|nanoseconds| nanoseconds / 1_000),
+        wall: None,
+    })
+}
+
+/// A line of the log: after the logger's name come process, type, function and value, or in older logs a map.
+fn logged(line: &str) -> Option<Entry<'_>> {
+    let wall = wall_time(line.trim_start_matches("INFO [")).or_else(|| wall_time(line.split_once('[')?.1));
+    if let Some(entry) = line.find("{:").and_then(|at| entry(Edn, Edn.first(&line[at..])?.0)) {
+        return Some(Entry { wall, text: line, ..entry });
+    }
+    let (at, _) = line.match_indices(':').find(|(at, _)| {
+        let word = line[*at..].split(char::is_whitespace).next().unwrap_or_default();
+        outcome(word).is_some() && line[..*at].ends_with(char::is_whitespace)
+    })?;
+    let process = line[..at].split_whitespace().next_back()?;
+    let mut values = Edn.values(&line[at..]);
+    let (outcome, f, value) = (outcome(values.next()?)?, bare(values.next()?), values.next().unwrap_or(NIL));
+    let entry = Entry { text: line, process: bare(process), outcome, f, key: None, value, elapsed: None, wall };
+    (process.parse::<u64>().is_ok() || process.starts_with(':')).then_some(entry)
+}
+
+fn history<'a>(document: &'a Document, entries: &[Entry<'_>], damaged: &[&str]) -> History<'a> {
+    let first_wall = entries.first().and_then(|entry| entry.wall);
+    let time = |entry: &Entry<'_>| entry.elapsed.or_else(|| Some(entry.wall? - first_wall?));
+    let has_time = entries.iter().all(|entry| time(entry).is_some());
+    let mut draft = Draft::new(std::slice::from_ref(document), if has_time { Axis::Elapsed } else { Axis::Step });
+    damaged.iter().for_each(|part| draft.skip(part));
+    let (mut pairs, mut faults, mut open) = (Vec::<Pair<'_>>::new(), Vec::new(), BTreeMap::new());
+    for (order, entry) in (0..).zip(entries) {
+        let at = time(entry).filter(|_| has_time).unwrap_or(order as At);
+        let point = Point { order, at, line: draft.quote(entry.text) };
+        match (entry.process.parse::<u64>(), entry.outcome) {
+            (Err(_), _) => faults.push((entry, point)),
+            (Ok(process), None) => {
+                open.insert(process, pairs.len());
+                pairs.push(Pair { process, call: (*entry, point), answer: None });
+            }
+            (Ok(process), Some(_)) => match open.remove(&process).filter(|call| pairs[*call].call.0.f == entry.f) {
+                Some(call) => pairs[call].answer = Some((*entry, point)),
+                None => draft.skip(entry.text),
+            },
+        }
+    }
+    let is_complete =
+        damaged.is_empty() && entries.len() == faults.len() + pairs.iter().map(Pair::entries).sum::<usize>();
+    let (threads, wraps) = (threads(&pairs), wraps(&pairs));
+    let operations = pairs.iter().map(|pair| pair.operation(&mut draft, threads, wraps)).collect();
+    let mut history = History { draft, operations, is_complete };
+    let end = history.end();
+    draw_faults(&mut history.draft, &faults, end);
+    history
+}
+
+/// A client's call and its answer.
+struct Pair<'a> {
+    process: u64,
+    call: (Entry<'a>, Point),
+    answer: Option<(Entry<'a>, Point)>,
+}
+
+impl<'a> Pair<'a> {
+    fn entries(&self) -> usize {
+        1 + usize::from(self.answer.is_some())
+    }
+
+    fn outcome(&self) -> Outcome {
+        self.answer.and_then(|(answer, _)| answer.outcome).unwrap_or(Outcome::Unknown)
+    }
+
+    /// An answer that is not `:ok` may have an error as its value.
+    fn value(&self) -> &'a str {
+        self.answer.filter(|_| self.outcome() == Outcome::Done).unwrap_or(self.call).0.value
+    }
+
+    fn operation(&self, draft: &mut Draft<'_>, threads: u64, wraps: usize) -> Operation {
+        let Entry { f, mut key, .. } = self.call.0;
+        let is_read = matches!(f, "read" | "get" | "r");
+        // A write is what was called, whatever its answer repeats.
+        let mut value = if is_read { self.value() } else { self.call.0.value };
+        for depth in 0..wraps {
+            let (first, second) = pair(value).unwrap_or((NIL, value));
+            (key, value) = (if depth == 0 { Some(first) } else { key }, second);
+        }
+        let action = match f {
+            _ if is_read => atom(value).map(Action::Read),
+            "write" | "put" | "w" => atom(value).map(Action::Write),
+            "cas" => pair(value).and_then(|(from, to)| Some(Action::Cas(atom(from)?, atom(to)?))),
+            _ => None,
+        };
+        let shown = match &action {
+            Some(Action::Read(_)) if self.outcome() != Outcome::Done => String::new(),
+            Some(Action::Read(value) | Action::Write(value)) => format!(" {value}"),
+            Some(Action::Cas(from, to)) => format!(" {from} → {to}"),
+            None => format!(" {}", self.value()),
+        };
+        Operation {
+            lane: draft.lane(&format!("client {}", self.process % threads), LaneKind::Client),
+            process: self.process,
+            text: key.map_or(format!("{f}{shown}"), |key| format!("{f}{shown} (key {key})")),
+            key: key.map(str::to_owned),
+            action,
+            outcome: self.outcome(),
+            call: self.call.1,
+            answer: self.answer.map(|(_, point)| point),
+        }
+    }
+}
+
+fn pair(value: &str) -> Option<(&str, &str)> {
+    let mut items = Edn.items(value);
+    let pair = (items.next()?, items.next()?);
+    (items.next().is_none() && !value.starts_with('{')).then_some(pair)
+}
+
+/// A value that is no collection. Equal collections may be printed differently, so they are not compared.
+fn atom(value: &str) -> Option<String> {
+    (!value.starts_with(['[', '(', '{'])).then(|| if value == "null" { NIL } else { value }.to_owned())
+}
+
+/// How many pairs lie around the value of every call: one for `[key value]`, two for `[key [version value]]`.
+fn wraps(pairs: &[Pair<'_>]) -> usize {
+    let depth = |Pair { call: (call, _), .. }: &Pair<'_>| {
+        let values = std::iter::successors(Some(call.value), |value| Some(pair(value)?.1));
+        values.take(4).count().saturating_sub(1 + usize::from(call.f == "cas"))
+    };
+    pairs.iter().map(depth).min().unwrap_or(0).min(2)
+}
+
+/// The number of threads. After an unknown outcome a thread goes on as the process with this much added to its number.
+fn threads(pairs: &[Pair<'_>]) -> u64 {
+    let fits = |threads: &u64| {
+        let mut last: BTreeMap<u64, &Pair<'_>> = BTreeMap::new();
+        pairs.iter().all(|pair| {
+            last.insert(pair.process % threads, pair).is_none_or(|before| {
+                let has_ended = before.answer.is_some_and(|(_, answer)| answer.order < pair.call.1.order);
+                before.process == pair.process || (has_ended && before.outcome() == Outcome::Unknown)
+            })
+        })
+    };
+    (1..=MAX_LANES as u64).find(fits).unwrap_or(u64::MAX)
+}
+
+/// Marks each action of the nemesis, and draws a fault from the action that begins it to the one that ends it.
+fn draw_faults(draft: &mut Draft<'_>, entries: &[(&Entry<'_>, Point)], end: At) {
+    let mut lasting: BTreeMap<&str, (At, String, LineId)> = BTreeMap::new();
+    let mut called = BTreeSet::new();
+    for (entry, Point { at, line, .. }) in entries {
+        let (f, lane) = (entry.f, draft.lane(entry.process, LaneKind::Faults));
+        let text = if entry.value == NIL { f.to_owned() } else { format!("{f} {}", entry.value) };
+        draft.mark(Some(lane), *at, MarkKind::Step, &text, *line);
+        // An action is recorded twice: when it is called and when it is done.
+        if called.remove(f) {
+            continue;
+        }
+        called = BTreeSet::from([f]);
+        let ended: Vec<_> = lasting.extract_if(.., |fault, _| ends(f, fault)).collect();
+        for (_, (from, text, first)) in &ended {
+            draft.span(lane, (*from, *at), SpanKind::Fault, text, vec![*first, *line]);
+        }
+        let begins = ["start", "kill", "pause", "partition"].iter().any(|word| f.starts_with(word));
+        if begins && ended.is_empty() && lasting.len() < MAX_LANES {
+            lasting.entry(f).or_insert((*at, text, *line));
+        }
+    }
+    // With a kill in the history, a start that ends none is no fault.
+    let kills = entries.iter().any(|(entry, _)| entry.f.starts_with("kill"));
+    for (_, (from, text, line)) in lasting.into_iter().filter(|(f, _)| !(kills && *f == "start")) {
+        let lane = draft.lane(entries[0].0.process, LaneKind::Faults);
+        draft.span(lane, (from, end), SpanKind::Fault, &text, vec![line]);
+    }
+}
+
+/// Whether the action `f` ends the fault that the action `fault` began.
+fn ends(f: &str, fault: &str) -> bool {
+    let pairs = [("stop", "start"), ("start", "kill"), ("restart", "kill"), ("resume", "pause")];
+    let is_pair =
+        |(end, begin): (&str, &str)| f.strip_prefix(end).is_some_and(|it| fault.strip_prefix(begin) == Some(it));
+    pairs.into_iter().any(is_pair)
+        || f == "recover"
+        || (f.starts_with("heal") || f.starts_with("stop-partition")) && fault.contains("partition")
+}
+
+/// Writes operations on registers as a history in EDN. `None` if one is of another kind.
+pub(crate) fn write(history: &History<'_>) -> Option<String> {
+    let mut points = Vec::new();
+    for (id, operation) in history.operations.iter().enumerate() {
+        points.push((operation.call, id, None));
+        points.extend(operation.answer.map(|answer| (answer, id, Some(operation.outcome))));
+    }
+    points.sort_by_key(|(point, ..)| point.order);
+    // A process has one call at a time, and none after an unknown outcome. Its client goes on under another number.
+    let clients = history.operations.iter().map(|it| it.process).max()?.checked_add(1)?;
+    let (mut busy, mut processes, mut text) = (BTreeSet::new(), BTreeMap::new(), String::new());
+    for (index, (point, id, outcome)) in points.into_iter().enumerate() {
+        let operation = &history.operations[id];
+        let mut numbers = std::iter::successors(Some(operation.process), |number| number.checked_add(clients));
+        let process = *processes.entry(id).or_insert_with(|| numbers.find(|number| busy.insert(*number)).unwrap_or(0));
+        let kind = match outcome {
+            None => "invoke",
+            Some(Outcome::Done) => "ok",
+            Some(Outcome::Failed) => "fail",
+            Some(Outcome::Unknown) => "info",
+        };
+        if matches!(outcome, Some(Outcome::Done | Outcome::Failed)) {
+            busy.remove(&process);
+        }
+        let (f, value) = match operation.action.as_ref()? {
+            Action::Read(value) => ("read", if outcome == Some(Outcome::Done) { value } else { NIL }.to_owned()),
+            Action::Write(value) => ("write", value.clone()),
+            Action::Cas(from, to) => ("cas", format!("[{from} {to}]")),
+        };
+        let value = operation.key.as_ref().map_or(value.clone(), |key| format!("[{key} {value}]"));
+        let has_time = history.draft.story.axis != Axis::Step;
+        let time = if has_time { format!(", :time {}", point.at.saturating_mul(1_000)) } else { String::new() };
+        let _ = writeln!(text, "{{:index {index}{time}, :type :{kind}, :process {process}, :f :{f}, :value {value}}}");
+    }
+    Some(text)
+}

@@ -1,0 +1,98 @@
+//! Reads OpenTelemetry spans in OTLP/JSON: one document, or one on each line as a collector writes them.
+//!
+//! Each instance of a service is a lane. A span whose parent lies on another lane gets an arrow from that lane. A child
+//! may come before its parent, also in another file.
+
+use std::collections::BTreeMap;
+
+use crate::{At, Axis, LaneId, LaneKind, MarkKind, SpanKind, Story};
+use serde_json::Value;
+
+use super::draft::{Draft, number, plain};
+use super::reader::Document;
+use super::slices::Notation::Json;
+
+/// The trace's id and the span's.
+type Id = (String, String);
+
+pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
+    let mut draft = Draft::new(documents, Axis::Wall);
+    // Indexes into the story's spans.
+    let (mut places, mut children) = (BTreeMap::new(), Vec::new());
+    for request in documents.iter().flat_map(|document| Json.values(&document.text)) {
+        let mut is_damage_unsaid = serde_json::from_str::<serde::de::IgnoredAny>(request).is_err();
+        for resource in Json.list(request, "resourceSpans") {
+            let name = lane_name(resource);
+            let scopes = Json.list(resource, "scopeSpans").chain(Json.list(resource, "instrumentationLibrarySpans"));
+            for span in scopes.flat_map(|scope| Json.list(scope, "spans")) {
+                let (lane, place) = (draft.lane(&name, LaneKind::Member), draft.story.spans.len());
+                let Some((id, parent)) = add_span(&mut draft, lane, span) else {
+                    draft.skip(span);
+                    is_damage_unsaid = false;
+                    continue;
+                };
+                places.insert(id, place);
+                children.extend(parent.map(|parent| (parent, place)));
+            }
+        }
+        if is_damage_unsaid {
+            draft.skip(request);
+        }
+    }
+    let mut orphans = 0;
+    for (parent, child) in children {
+        let Some(parent) = places.get(&parent) else {
+            orphans += 1;
+            continue;
+        };
+        let (parent, child) = (draft.story.spans[*parent].clone(), draft.story.spans[child].clone());
+        if parent.lane != child.lane {
+            let (sent, lines) = (parent.from.min(child.from), [parent.lines, child.lines].concat());
+            draft.arrow((parent.lane, sent), (child.lane, Some(child.from)), &child.text, lines);
+        }
+    }
+    if orphans > 0 {
+        draft.story.missing.push(format!("The input lacks the parents of {orphans} of its spans."));
+    }
+    draft.finish()
+}
+
+/// The service, and its instance where the resource names one.
+fn lane_name(resource: &str) -> String {
+    let resource: Value =
+        Json.field(resource, "resource").and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default();
+    let attribute = |key: &str| {
+        let attribute = resource["attributes"].as_array()?.iter().find(|attribute| attribute["key"] == key)?;
+        attribute["value"].as_object()?.values().next().map(plain)
+    };
+    let service = attribute("service.name").unwrap_or_else(|| "unknown service".into());
+    match ["service.instance.id", "k8s.pod.name", "host.name"].into_iter().find_map(attribute) {
+        Some(instance) => format!("{service} {instance}"),
+        None => service,
+    }
+}
+
+/// Adds a span and its events. Returns its id and its parent's.
+fn add_span(draft: &mut Draft<'_>, lane: LaneId, text: &str) -> Option<(Id, Option<Id>)> {
+    let span: Value = serde_json::from_str(text).ok()?;
+    let times = (time(&span["startTimeUnixNano"])?, time(&span["endTimeUnixNano"])?);
+    let code = &span["status"]["code"];
+    let kind = if code == 2 || code == "STATUS_CODE_ERROR" { SpanKind::Failed } else { SpanKind::Done };
+    let id = |key: &str| {
+        let id = span[key].as_str().filter(|id| !id.is_empty())?;
+        Some((plain(&span["traceId"]).to_lowercase(), id.to_lowercase()))
+    };
+    let own = id("spanId")?;
+    let line = draft.quote(text);
+    draft.span(lane, times, kind, span["name"].as_str().unwrap_or_default(), vec![line]);
+    for event in span["events"].as_array().into_iter().flatten() {
+        if let (Some(at), Some(name)) = (time(&event["timeUnixNano"]), event["name"].as_str()) {
+            draft.mark(Some(lane), at, MarkKind::Step, name, line);
+        }
+    }
+    Some((own, id("parentSpanId")))
+}
+
+fn time(nanoseconds: &Value) -> Option<At> {
+    number::<At>(nanoseconds).map(|nanoseconds| nanoseconds / 1_000)
+}

@@ -1,0 +1,47 @@
+//! Reads the messages of a Quorumscope trace file, so that they can be written for ShiViz.
+//!
+//! It reads the JSON by its keys. The laboratory's own reader would link the types of every protocol.
+
+use std::collections::BTreeMap;
+
+use crate::{At, Axis, LaneKind, Story};
+use serde_json::Value;
+
+use super::draft::{Draft, number, plain};
+use super::reader::Document;
+
+pub(crate) fn read(document: &Document) -> Result<Story, String> {
+    let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
+    // Indexes into the story's arrows, by the id of the record that sent them.
+    let mut arrows = BTreeMap::new();
+    for line in document.text.lines().skip(1) {
+        let record: Value = serde_json::from_str(line).unwrap_or_default();
+        let Some(at) = number::<At>(&record["at"]) else {
+            draft.skip(line);
+            continue;
+        };
+        if let Some(sent) = record["body"].get("Sent") {
+            let [from, to] =
+                [&record["node"], &sent["to"]].map(|node| draft.lane(&format!("n{node}"), LaneKind::Member));
+            arrows.insert(record["id"].to_string(), draft.story.arrows.len());
+            draft.arrow((from, at), (to, None), &variant(&sent["message"]), Vec::new());
+        } else if let Some(arrow) = arrows.get(&record["body"]["Delivered"]["message"].to_string()) {
+            draft.story.arrows[*arrow].received.get_or_insert(at);
+        }
+    }
+    draft.finish()
+}
+
+/// The innermost name of a variant in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.
+fn variant(message: &Value) -> String {
+    let is_variant = |name: &str| name.starts_with(char::is_uppercase);
+    let mut name = "message".to_owned();
+    let mut inner = message;
+    while let Some(fields) = inner.as_object() {
+        let named = fields.iter().find(|(key, _)| is_variant(key));
+        let Some((key, value)) = named.or_else(|| fields.iter().find(|(key, _)| *key == "body")) else { return name };
+        name.clone_from(key);
+        inner = value;
+    }
+    if inner.as_str().is_some_and(is_variant) { plain(inner) } else { name }
+}

@@ -1,0 +1,299 @@
+//! Turns the events of a Raft implementation into roles, leaders and arrows.
+//!
+//! `etcd_trace` and `ccf_trace` read the events; `raft_checks` judges them.
+
+use std::collections::BTreeMap;
+
+use crate::{At, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
+
+use super::draft::Draft;
+use super::raft_checks::Checks;
+use super::reader::Document;
+
+/// What a member did, and its state at that point.
+pub(crate) struct Event {
+    pub(crate) member: String,
+    pub(crate) role: SpanKind,
+    /// `None` where the trace writes a term that is not the member's.
+    pub(crate) term: Option<u64>,
+    pub(crate) last_index: u64,
+    pub(crate) commit: u64,
+    pub(crate) act: Act,
+}
+
+pub(crate) enum Act {
+    Start,
+    Send(Message),
+    Receive(Message),
+    /// It received the first message and answered with the second, whose sending is not traced.
+    Answer(Message, Message),
+    /// Its voters are these from now on.
+    Voters(String),
+    Other,
+}
+
+pub(crate) struct Message {
+    /// The receiver of a message that is sent, or the sender of one that is received.
+    pub(crate) peer: String,
+    pub(crate) name: String,
+    /// What tells it from other messages with this name, the same at both ends.
+    pub(crate) content: String,
+    pub(crate) kind: MessageKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MessageKind {
+    /// It grants a vote in this term.
+    Vote(u64),
+    Snapshot,
+    Other,
+}
+
+/// An event, and its point on an axis if its line tells one.
+pub(crate) type Timed = (Event, Option<(Axis, At)>);
+
+/// An event's place in the story.
+#[derive(Clone, Copy)]
+pub(crate) struct Place {
+    pub(crate) lane: LaneId,
+    pub(crate) at: At,
+    pub(crate) line: LineId,
+}
+
+/// Reads all lines that are events. `read` gives `None` for a damaged one.
+pub(crate) fn read(
+    documents: &[Document],
+    is_event: fn(&str) -> bool,
+    mut read: impl FnMut(&serde_json::Value) -> Option<Timed>,
+) -> Result<Story, String> {
+    let mut draft = Draft::new(documents, Axis::Step);
+    let mut events = Vec::new();
+    for line in documents.iter().flat_map(|document| document.text.lines()) {
+        let json = &line[line.find('{').unwrap_or(0)..];
+        if is_event(line) {
+            match serde_json::from_str(json).ok().and_then(|json| read(&json)) {
+                Some((event, time)) => events.push((event, time, line)),
+                None => draft.skip(line),
+            }
+        } else if json.starts_with('{') && !json.trim_end().ends_with('}') {
+            draft.skip(line);
+        }
+    }
+    let axis = events.first().and_then(|(_, time, _)| Some((*time)?.0));
+    let axis = axis.filter(|axis| events.iter().all(|(_, time, _)| time.is_some_and(|time| time.0 == *axis)));
+    draft.story.axis = axis.unwrap_or(Axis::Step);
+    // A member's own events keep their order, even if its clock jumps back.
+    let mut latest = BTreeMap::new();
+    let mut placed = Vec::new();
+    for (step, (event, time, line)) in (1..).zip(events) {
+        let lane = draft.lane(&event.member, LaneKind::Member);
+        let at = time.filter(|_| axis.is_some()).map_or(step, |time| time.1);
+        let at = *latest.entry(lane).and_modify(|latest: &mut At| *latest = at.max(*latest)).or_insert(at);
+        placed.push((Place { lane, at, line: draft.quote(line) }, event));
+    }
+    placed.sort_by_key(|(place, _)| place.at);
+    let end = placed.last().map_or(0, |(place, _)| place.at);
+    let mut trace = Trace { draft, members: BTreeMap::new(), links: BTreeMap::new(), checks: Checks::default() };
+    placed.into_iter().for_each(|(place, event)| trace.on_event(place, &event));
+    trace.finish(end)
+}
+
+struct Trace<'a> {
+    draft: Draft<'a>,
+    members: BTreeMap<LaneId, Member>,
+    /// By sender, receiver, name and content.
+    links: BTreeMap<(LaneId, LaneId, String, String), Link>,
+    checks: Checks,
+}
+
+struct Member {
+    /// Its present role: an index into the story's spans.
+    span: usize,
+    /// An index into the story's leaders, while it leads.
+    leadership: Option<usize>,
+    last: Place,
+    voters: String,
+}
+
+/// Messages that cannot be told apart.
+#[derive(Default)]
+struct Link {
+    /// Those that have not arrived, with the sender's term.
+    open: Vec<(Place, Option<u64>)>,
+    delivered: Vec<Place>,
+    received: Vec<Place>,
+    without_sender: usize,
+}
+
+impl Trace<'_> {
+    fn on_event(&mut self, place: Place, event: &Event) {
+        let Place { lane, at, line } = place;
+        if let Act::Start = event.act {
+            self.on_start(place);
+        }
+        self.follow_role(place, event);
+        self.checks.on_event(&self.draft, place, event);
+        let numbers = [("term", event.term), ("last_index", Some(event.last_index)), ("commit", Some(event.commit))];
+        for (name, number) in numbers.into_iter().filter_map(|(name, number)| Some((name, number?))) {
+            self.draft.value(Some(lane), at, name, number.to_string());
+        }
+        match &event.act {
+            Act::Send(message) => self.on_send(place, event.term, message),
+            Act::Receive(message) => self.on_receive(place, message),
+            Act::Answer(request, answer) => {
+                self.on_receive(place, request);
+                self.on_send(place, event.term, answer);
+            }
+            Act::Voters(voters) => {
+                let known = self.members.get_mut(&lane).map(|it| std::mem::replace(&mut it.voters, voters.clone()));
+                if known.as_ref() != Some(voters) {
+                    let text = format!("The voters of {} are {voters}.", event.member);
+                    self.draft.mark(Some(lane), at, MarkKind::Members, &text, line);
+                }
+            }
+            Act::Start | Act::Other => {}
+        }
+    }
+
+    /// A member that starts again was down since its last event, as far as the trace tells.
+    fn on_start(&mut self, place: Place) {
+        let name = self.draft.name(place.lane).to_owned();
+        let Some(member) = self.members.remove(&place.lane) else {
+            return self.draft.mark(
+                Some(place.lane),
+                place.at,
+                MarkKind::Process,
+                &format!("{name} starts."),
+                place.line,
+            );
+        };
+        let lines = vec![member.last.line, place.line];
+        self.draft.story.spans[member.span].until = member.last.at;
+        self.draft.span(place.lane, (member.last.at, place.at), SpanKind::Down, "", lines.clone());
+        self.draft.mark(Some(place.lane), place.at, MarkKind::Process, &format!("{name} starts again."), place.line);
+        if let Some(leadership) = member.leadership {
+            let explanation = format!("The events of {name} end while it leads, and its next event is a start.");
+            let next = format!("Look in the log of {name} for a crash or an orderly stop.");
+            let ending = Ending { cause: Cause::ProcessEnded, sure: false, explanation, next, lines };
+            self.end_leadership(leadership, member.last.at, ending);
+        }
+    }
+
+    fn follow_role(&mut self, place: Place, event: &Event) {
+        let Place { lane, at, line } = place;
+        let mut voters = String::new();
+        if let Some(member) = self.members.get_mut(&lane) {
+            member.last = place;
+            let span = &mut self.draft.story.spans[member.span];
+            span.term = span.term.or(event.term);
+            if (span.kind, span.term) == (event.role, event.term) {
+                return;
+            }
+            span.until = at;
+            voters = std::mem::take(&mut member.voters);
+            if let Some(leadership) = member.leadership {
+                let why = if event.term > span.term { "learned of a higher term" } else { "stepped down in its term" };
+                self.end_leadership(leadership, at, unknown(format!("{} {why}.", event.member), vec![line]));
+            }
+        }
+        let Story { spans, leaders, .. } = &mut self.draft.story;
+        let (kind, term, lines) = (event.role, event.term, vec![line]);
+        let leadership = (kind == SpanKind::Leader).then_some(leaders.len());
+        self.members.insert(lane, Member { span: spans.len(), leadership, last: place, voters });
+        spans.push(Span { lane, from: at, until: at, kind, term, text: String::new(), lines: lines.clone() });
+        if leadership.is_some() {
+            leaders.push(Leadership { term, leader: lane, from: at, until: None, lines, ending: None });
+        }
+        if let (SpanKind::Candidate | SpanKind::Leader, Some(term)) = (kind, term) {
+            let verb = if kind == SpanKind::Leader { "leads" } else { "stands for election in" };
+            self.draft.mark(Some(lane), at, MarkKind::Election, &format!("{} {verb} term {term}.", event.member), line);
+        }
+    }
+
+    fn end_leadership(&mut self, leadership: usize, at: At, ending: Ending) {
+        let leadership = &mut self.draft.story.leaders[leadership];
+        (leadership.until, leadership.ending) = (Some(at), Some(ending));
+    }
+
+    fn on_send(&mut self, place: Place, term: Option<u64>, message: &Message) {
+        let to = self.draft.lane(&message.peer, LaneKind::Member);
+        if let MessageKind::Vote(term) = message.kind {
+            self.checks.on_vote(&self.draft, place, term, to);
+        }
+        if message.kind == MessageKind::Snapshot {
+            let text = format!("{} sends a snapshot to {}.", self.draft.name(place.lane), message.peer);
+            self.draft.mark(Some(place.lane), place.at, MarkKind::Snapshot, &text, place.line);
+        }
+        if to != place.lane {
+            let key = (place.lane, to, message.name.clone(), message.content.clone());
+            self.links.entry(key).or_default().open.push((place, term));
+        }
+    }
+
+    /// Of equal messages the latest one arrives: the earlier ones may be lost.
+    fn on_receive(&mut self, place: Place, message: &Message) {
+        let from = self.draft.lane(&message.peer, LaneKind::Member);
+        if from == place.lane {
+            return;
+        }
+        let link = self.links.entry((from, place.lane, message.name.clone(), message.content.clone())).or_default();
+        let Some((sent, term)) = link.open.pop() else { return link.without_sender += 1 };
+        link.delivered.push(sent);
+        link.received.push(place);
+        self.checks.on_delivery(sent, term, message.kind);
+    }
+
+    fn finish(mut self, end: At) -> Result<Story, String> {
+        self.members.values().for_each(|member| self.draft.story.spans[member.span].until = end);
+        self.end_replaced_leaders();
+        let mut without_sender = 0;
+        for ((from, to, name, _), mut link) in self.links {
+            // Equal messages that both arrive do not overtake each other.
+            link.delivered.sort_by_key(|sent| sent.at);
+            for (sent, received) in link.delivered.iter().zip(link.received) {
+                self.draft.arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
+            }
+            link.open
+                .iter()
+                .for_each(|(sent, _)| self.draft.arrow((from, sent.at), (to, None), &name, vec![sent.line]));
+            without_sender += link.without_sender;
+        }
+        if without_sender > 0 {
+            let text = format!("The trace has no earlier sending for {without_sender} of the messages that arrive.");
+            self.draft.story.missing.push(text);
+        }
+        self.checks.finish(&mut self.draft);
+        self.draft.finish()
+    }
+
+    /// A leader that never learns of its successor leads until the successor wins.
+    fn end_replaced_leaders(&mut self) {
+        for member in self.members.values() {
+            let (Some(place), leaders) = (member.leadership, &self.draft.story.leaders) else { continue };
+            let Some(next) = leaders[place..].iter().find(|next| next.term > leaders[place].term) else { continue };
+            let (name, successor) = (self.draft.name(member.last.lane), self.draft.name(next.leader));
+            let explanation = format!("{successor} won a higher term, and {name} never learns of it in this trace.");
+            let (at, ending) = (next.from, unknown(explanation, [&[member.last.line], &next.lines[..]].concat()));
+            let leadership = &mut self.draft.story.leaders[place];
+            (leadership.until, leadership.ending) = (Some(at), Some(ending));
+        }
+    }
+}
+
+fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
+    let next = "Look at the leader's last messages that arrived.".into();
+    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines }
+}
+
+/// The role that a word names, as `StateLeader`, `PreVoteCandidate` or `follower`.
+pub(crate) fn role(word: &str) -> Option<SpanKind> {
+    let word = word.to_lowercase().replace(['_', '-'], "");
+    match word.trim_start_matches("state").trim_start_matches("role").trim_end_matches("state") {
+        "follower" | "backup" | "secondary" | "learner" => Some(SpanKind::Follower),
+        "precandidate" | "prevotecandidate" | "prospective" => Some(SpanKind::PreCandidate),
+        "candidate" => Some(SpanKind::Candidate),
+        "leader" | "primary" => Some(SpanKind::Leader),
+        "down" | "crashed" => Some(SpanKind::Down),
+        _ => None,
+    }
+}

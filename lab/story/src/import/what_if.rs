@@ -1,0 +1,159 @@
+//! Writes a moment of a story as a scenario of the laboratory.
+//!
+//! The scenario begins with the members, terms and log lengths of that moment. A run cannot begin with a leader, so the
+//! leader's timer runs out first and it stands for the next term. Comments in the scenario say what differs from the
+//! story. This module writes text and does not link the simulator.
+
+use std::fmt::Write as _;
+
+use crate::{At, LaneId, LaneKind, Span, SpanKind, Story, time};
+
+use super::format::Format;
+
+/// The laboratory names its nodes `n1` to `n99`.
+pub(crate) const MAX_NODES: usize = 99;
+
+/// The longest log that is written. The laboratory accepts 1,000 entries, but a picture of so many shows nothing.
+const MAX_ENTRIES: u64 = 100;
+
+/// Why a story gives no scenario.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WhatIfError {
+    /// No member has a role or a term.
+    #[error("the story has no members with roles or terms; open the logs or the trace of a Raft cluster")]
+    NoMembers,
+    /// The laboratory has fewer nodes.
+    #[error("the story has {0} members and the laboratory at most {MAX_NODES}; open the files of fewer members")]
+    TooManyMembers(usize),
+}
+
+/// A member at the chosen moment.
+struct Member<'a> {
+    lane: LaneId,
+    name: &'a str,
+    term: Option<u64>,
+    length: Option<u64>,
+    /// How much of the leader's log it has, as a leader last reported.
+    matched: Option<u64>,
+    role: Option<SpanKind>,
+}
+
+/// The TOML of a scenario that begins as the story stands at `at`.
+///
+/// # Errors
+/// If the story tells of no Raft members, or of more than the laboratory has.
+pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
+    let at = at.min(story.end).max(story.begin);
+    let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
+    let mut members: Vec<_> = lanes.filter_map(|(id, lane)| member(story, id, &lane.name, at)).collect();
+    if members.iter().all(|member| member.term.is_none() && member.role.is_none()) {
+        return Err(WhatIfError::NoMembers);
+    }
+    if members.len() > MAX_NODES {
+        return Err(WhatIfError::TooManyMembers(members.len()));
+    }
+    let leading = story.leaders.iter().rfind(|it| it.from <= at && it.until.is_none_or(|until| at < until));
+    // Only a leader keeps match indexes current. It reports 0 for a member that has not answered it yet.
+    let leader = members.iter().find(|member| leading.is_some_and(|it| it.leader == member.lane));
+    if let Some(whole) = leader.and_then(|leader| leader.matched).filter(|index| *index > 0) {
+        for member in &mut members {
+            member.length = member.matched.filter(|index| *index > 0).map(|index| index.min(whole));
+        }
+    }
+    let nodes = || (1..).zip(&members);
+    let names: Vec<_> = nodes().map(|(node, member)| format!("n{node} is {}", member.name)).collect();
+    let about = format!("A simulated cluster continues from {}: {}.", time::format(story.axis, at), names.join(", "));
+    let mut toml = format!("name = \"What if\"\nabout = {}\nprotocol = \"raft\"\n", quoted(&about));
+    let _ = writeln!(toml, "nodes = {}\nuntil = \"10s\"", members.len());
+    toml += "# All members vote. Timeouts, network and disks are the laboratory's defaults.\n";
+    let has_entries = write_logs(&mut toml, &members);
+    let highest = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
+    for (node, member) in nodes() {
+        let term = member.term.unwrap_or(highest).max(u64::from(has_entries));
+        let note = match member.term {
+            None => " # the story does not tell it",
+            Some(told) if told != term => " # the story says 0, but entries need a term",
+            Some(_) => "",
+        };
+        let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
+    }
+    let is_down = |member: &Member<'_>| member.role == Some(SpanKind::Down);
+    for (node, _) in nodes().filter(|(_, member)| is_down(member)) {
+        let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
+    }
+    let leads = |member: &Member<'_>| leading.is_some_and(|it| it.leader == member.lane) && !is_down(member);
+    if let Some((node, _)) = nodes().find(|(_, member)| leads(member)) {
+        toml += "\n# A run cannot begin with a leader, so the story's leader stands for the next term at once.\n";
+        let _ = writeln!(toml, "[[step]]\nat = \"0s\"\ntimeout = \"n{node}\"");
+    }
+    Ok(toml + "\n[[expect]]\nalways = true\ninvariant = \"any\"\n")
+}
+
+/// `None` for a member that joins later.
+fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Member<'a>> {
+    let is_state =
+        |span: &&Span| !matches!(span.kind, SpanKind::Fault | SpanKind::Done | SpanKind::Failed | SpanKind::Indefinite);
+    let states = || story.spans.iter().filter(|span| span.lane == lane).filter(is_state);
+    // Founding members start one after the other, but before the first leader wins.
+    let founded = story.leaders.iter().map(|leadership| leadership.from).min().unwrap_or(At::MAX);
+    if states().next().is_some_and(|first| first.from > at.max(founded)) {
+        return None;
+    }
+    let number = |name: &str| {
+        let value = story.values.iter().rfind(|it| it.lane == Some(lane) && it.at <= at && it.name == name)?;
+        value.value.parse::<u64>().ok()
+    };
+    let past = || states().filter(|span| span.from <= at);
+    let term = number("term").or_else(|| past().rev().find_map(|span| span.term));
+    Some(Member {
+        lane,
+        name,
+        // A number of TOML has 63 bits, and the run needs terms above this one.
+        term: term.filter(|term| *term < 1 << 53),
+        length: number("last_index").filter(|_| has_current_indexes(story)),
+        matched: number("match"),
+        role: past().next_back().filter(|span| at <= span.until).map(|span| span.kind),
+    })
+}
+
+/// A state trace tells the last index with every event. The log of a server tells it only at a start, an election or a
+/// snapshot, and the index grows unseen between them. Histories add no members.
+fn has_current_indexes(story: &Story) -> bool {
+    let formats = [Format::EtcdTrace, Format::CcfTrace, Format::Jepsen, Format::Porcupine].map(Format::name);
+    story.formats.iter().all(|format| formats.contains(&format.as_str()))
+}
+
+/// Writes `[logs]`, and returns whether a log has entries.
+fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
+    let lengths = || members.iter().filter_map(|member| member.length);
+    let (Some(shortest), Some(longest @ 1..)) = (lengths().min(), lengths().max()) else {
+        *toml += match lengths().next() {
+            Some(_) => "# The story tells of no entries, so the logs begin empty.\n",
+            None => "# The input does not tell the log lengths of this moment, so the logs begin empty.\n",
+        };
+        return false;
+    };
+    let cut = shortest.min(longest.saturating_sub(MAX_ENTRIES));
+    let scale = (longest - cut).div_ceil(MAX_ENTRIES);
+    *toml += "\n# The story does not tell the terms of entries, so all have term 1.\n";
+    if cut > 0 {
+        let _ = writeln!(toml, "# The first {cut} entries of every log are left out.");
+    }
+    if scale > 1 {
+        let _ = writeln!(toml, "# One entry stands for {scale} entries of the story.");
+    }
+    *toml += "[logs]\n";
+    for (node, member) in (1..).zip(members) {
+        let entries = (member.length.unwrap_or(shortest) - cut).div_ceil(scale);
+        let note = if member.length.is_none() { " # the story does not tell its length" } else { "" };
+        if entries > 0 {
+            let _ = writeln!(toml, "n{node} = \"{}\"{note}", "1 ".repeat(entries as usize).trim_end());
+        }
+    }
+    true
+}
+
+/// A string of TOML.
+pub(crate) fn quoted(text: &str) -> String {
+    serde_json::Value::from(text.replace(char::is_control, " ")).to_string()
+}

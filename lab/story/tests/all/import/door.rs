@@ -1,0 +1,213 @@
+//! The reader itself: gzip, saved stories, bounds, and input that is damaged on purpose.
+
+use std::io::Write as _;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_lab::scenario::Scenario;
+use quorumscope_story::import::{MAX_HELD_BYTES, Reader, Target, what_if};
+use quorumscope_story::{Story, report};
+
+use super::{ETCD_TRACE, JEPSEN, ccf, converted, open, reader, sample};
+
+const DOCUMENTS: [&str; 8] = [
+    ETCD_TRACE,
+    JEPSEN,
+    "govector-shiviz.log",
+    "tlc-two-leaders.json",
+    "tlc-lasso.json",
+    "quint-two-leaders.itf.json",
+    "porcupine-data.json",
+    "otlp-rust-http.json",
+];
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    encoder.write_all(bytes).expect("a vector takes all");
+    encoder.finish().expect("a vector takes all")
+}
+
+fn saved(story: &Story) -> String {
+    serde_json::to_string(story).expect("a story is JSON")
+}
+
+#[test]
+fn gzip_of_several_members_in_chunks_of_any_size_gives_the_same_story() {
+    for text in [sample(ETCD_TRACE), sample("hashicorp-raft-1.log")] {
+        let (first, second) = text.as_bytes().split_at(1_000);
+        for size in [1, 777, usize::MAX] {
+            let mut reader = Reader::default();
+            reader.begin_file("file1");
+            [gzip(first), gzip(second)].concat().chunks(size).for_each(|chunk| reader.push(chunk));
+            assert!(reader.finish() == open(&text), "chunks of {size}");
+        }
+    }
+}
+
+#[test]
+fn gzip_that_is_cut_off_shows_its_first_part() {
+    let packed = gzip(sample(ETCD_TRACE).as_bytes());
+    let story = reader(&[&packed[..packed.len() / 2]]).finish();
+    assert_eq!(story.leaders.len(), 1);
+    assert!(story.problems.iter().any(|problem| problem.starts_with("file1 is gzip that is cut off")));
+    assert_eq!(reader(&[b"\x1f\x8bnot gzip at all"]).finish().problems.len(), 1);
+}
+
+#[test]
+fn a_gzip_bomb_and_a_document_beyond_the_bound_get_one_sentence_and_the_next_file_is_read() {
+    let (head, spaces) = (b"{\"quorumscope_trace\":2}", vec![b' '; 1 << 20]);
+    let mut reader = Reader::default();
+    reader.begin_file("huge");
+    reader.push(head);
+    (0..MAX_HELD_BYTES >> 20).for_each(|_| reader.push(&spaces));
+    reader.begin_file("bomb");
+    reader.push(&[gzip(head), gzip(&spaces).repeat(1_000)].concat());
+    reader.begin_file("good");
+    reader.push(sample(JEPSEN).as_bytes());
+    let story = reader.finish();
+    assert!(story.problems[0].starts_with("huge (Quorumscope trace) is left out"), "{:?}", story.problems);
+    assert!(story.problems[1].starts_with("bomb inflates to over"));
+    assert_eq!(story.files, ["good"]);
+}
+
+#[test]
+fn a_saved_story_opens_as_it_was() {
+    let logs = reader(&["etcd-server-e1.log", "etcd-server-e2.log", "etcd-server-e3.log", JEPSEN].map(sample)).finish();
+    assert_eq!(super::lanes(&logs)[..4], ["client 0", "client 1", "client 2", "nemesis"]);
+    assert_eq!((logs.lanes.len(), logs.formats.len()), (7, 2));
+    for story in DOCUMENTS.map(|name| open(&sample(name))).into_iter().chain([logs]) {
+        assert!(open(&saved(&story)) == story, "{:?}", story.formats);
+    }
+}
+
+#[test]
+fn a_saved_story_with_an_id_or_a_time_out_of_range_is_refused() {
+    let damages: [fn(&mut Story); 4] = [
+        |story| story.arrows[0].to.0 = 4,
+        |story| story.leaders[0].lines[0].0 = u32::MAX,
+        |story| story.lines[0].file = 1,
+        |story| story.marks[0].at = i64::MIN,
+    ];
+    let whole = open(&sample(ETCD_TRACE));
+    for damage in damages {
+        let mut story = whole.clone();
+        damage(&mut story);
+        let opened = open(&saved(&story));
+        assert!(opened.lanes.is_empty() && opened.problems[0].starts_with("file1 is a damaged story"));
+    }
+}
+
+#[test]
+fn a_file_that_cannot_share_the_axis_gets_one_sentence() {
+    let story = reader(&["tlc-lasso.json", ETCD_TRACE].map(sample)).finish();
+    assert_eq!(story.problems, ["file1 has no clock in common with file2 and is left out; open it alone."]);
+    assert_eq!(story.leaders.len(), 2);
+}
+
+#[test]
+fn a_scenario_gets_the_command_that_runs_it() {
+    let story = open("# A run.\nname = \"x\"\nprotocol = \"raft\"\nnodes = 3\n");
+    assert_eq!(story.problems, ["file1 is a Quorumscope scenario; use `quorumscope run`."]);
+}
+
+#[test]
+fn a_target_that_cannot_hold_the_input_names_those_that_can() {
+    let refusal = |text: &str, target| converted(text, target).expect_err("it cannot").to_string();
+    assert_eq!(
+        refusal(&sample(JEPSEN), Target::ShiViz),
+        "shiviz cannot hold this input; convert it to story or porcupine"
+    );
+    assert_eq!(refusal(ccf::SCENARIO, Target::Story), "story cannot hold this input; convert it to scenario");
+}
+
+#[test]
+fn deep_nesting_does_not_overflow_the_stack() {
+    let deep = "[".repeat(50_000) + &"]".repeat(50_000);
+    for form in [
+        r#"{"states":[{"x":@}]}"#,
+        r#"{"counterexample":{"state":[[1,{"x":@}]]}}"#,
+        r#"{"resourceSpans":[{"resource":@,"scopeSpans":[{"spans":[@]}]}]}"#,
+        r#"{"axis":"wall","other":@}"#,
+        "{:process 0, :type :invoke, :f :write, :value @}",
+        "(?<clock>@)\n\n",
+    ] {
+        let story = open(&form.replace('@', &deep));
+        assert!(!story.problems.is_empty() || !story.missing.is_empty(), "{form}");
+    }
+}
+
+#[test]
+fn mutated_input_never_panics_and_gives_a_valid_story() {
+    const PIECES: [&str; 14] = [
+        "",
+        "\"",
+        "\\",
+        "{",
+        "]",
+        "\n",
+        ",",
+        "é",
+        "#",
+        "-1",
+        "0",
+        "9223372036854775807",
+        "-9223372036854775808",
+        "18446744073709551615",
+    ];
+    let head =
+        |text: String| text.lines().take(if text.len() > 10_000 { 30 } else { 999 }).collect::<Vec<_>>().join("\n");
+    let others = [ccf::SCENARIO.to_owned(), ccf::trace(3), saved(&open(&ccf::trace(3)))];
+    for (kind, text) in (0..).zip(DOCUMENTS.map(sample).map(head).into_iter().chain(others)) {
+        for seed in 0..20 {
+            let (mut rng, mut text) = (Rng::new(seed, kind), text.clone());
+            for _ in 0..=rng.below(4) {
+                let from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
+                // Half of the changes replace a whole number, so that the syntax survives.
+                let number = text[from..].find(|sign: char| sign.is_ascii_digit()).filter(|_| seed % 2 == 0);
+                let from = from + number.unwrap_or(0);
+                let length = number
+                    .map_or(rng.below(9) as usize, |_| text[from..].bytes().take_while(u8::is_ascii_digit).count());
+                let piece = number.map_or(rng.below(14), |_| 9 + rng.below(5));
+                text.replace_range(from..text.floor_char_boundary(from + length), PIECES[piece as usize]);
+            }
+            let story = open(&text);
+            assert_eq!(open(&saved(&story)).lanes, story.lanes, "{text}");
+            assert!(!report::text(&story).is_empty());
+            let scenarios =
+                [what_if(&story, story.end).ok(), converted(&text, Target::Scenario).ok().map(|it| it.text)];
+            scenarios.iter().flatten().for_each(|toml| assert!(Scenario::from_toml(toml).is_ok(), "{toml}"));
+            for target in [Target::ShiViz, Target::Jepsen, Target::Porcupine, Target::Itf] {
+                let _ = converted(&text, target);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_document_that_is_given_twice_counts_once() {
+    for text in DOCUMENTS.map(sample) {
+        let mut once = open(&text);
+        once.problems.push("file2 has the same content as file1 and is left out.".into());
+        assert!(reader(&[&text, &text]).finish() == once, "{:?}", once.formats);
+    }
+}
+
+#[test]
+fn a_saved_story_yields_to_a_file_that_tells_of_the_same_member() {
+    let log = sample("etcd-server-e1.log");
+    let changes: [fn(&mut quorumscope_story::Lane); 2] = [|lane| lane.id = None, |lane| lane.name.insert(0, 'x')];
+    for change in changes {
+        let mut watched = open(&log);
+        watched.lanes.iter_mut().for_each(change);
+        let story = reader(&[&log, &saved(&watched)]).finish();
+        assert_eq!((story.lanes, story.leaders), (open(&log).lanes, open(&log).leaders));
+        assert!(story.problems.last().is_some_and(|problem| problem.starts_with("file2 is left out")));
+    }
+    assert_eq!(reader(&[saved(&open(&sample(ETCD_TRACE))), log]).finish().formats.len(), 2);
+}
+
+#[test]
+fn a_log_in_gzip_that_is_cut_off_gets_one_sentence() {
+    let packed = gzip(sample("etcd-server-e1.log").as_bytes());
+    let problems = reader(&[&packed[..packed.len() * 3 / 4]]).finish().problems;
+    assert_eq!(problems, ["file1 is gzip that is cut off or damaged; only its first part is read."]);
+}

@@ -1,0 +1,239 @@
+//! Histories of Jepsen and Porcupine, and their check.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_story::import::Target;
+use quorumscope_story::{Axis, SpanKind};
+
+use super::{JEPSEN, alarms, check, converted, lanes, numbers, open, reader, sample};
+
+const PORCUPINE: &str = "porcupine-data.json";
+
+/// A history from entries such as `0 invoke write 1`, separated by semicolons.
+fn edn(entries: &str) -> String {
+    let line = |entry: &str| match entry.trim().splitn(4, ' ').collect::<Vec<_>>()[..] {
+        [process, kind, f, value] => format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"),
+        _ => panic!("{entry} needs four words"),
+    };
+    entries.split(';').map(line).collect()
+}
+
+fn holds(history: &str) -> Option<bool> {
+    check(&open(history), "linearizability").holds
+}
+
+#[test]
+fn the_jepsen_sample_is_linearizable_and_has_three_clients_and_a_fault() {
+    let story = open(&sample(JEPSEN));
+    assert_eq!((story.axis, lanes(&story)), (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"]));
+    assert_eq!(check(&story, "linearizability").text, "One order explains all 97 operations that did not fail.");
+    let faults: Vec<_> = story.spans.iter().filter(|span| span.kind == SpanKind::Fault).collect();
+    assert_eq!(faults.iter().map(|span| (span.from, span.until)).collect::<Vec<_>>(), [(1_817_161, 4_662_171)]);
+    assert!(story.problems.is_empty() && story.spans.iter().all(|span| !span.lines.is_empty()));
+}
+
+#[test]
+fn a_stale_read_planted_in_the_sample_is_the_first_point_that_fails() {
+    let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
+    let place =
+        40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
+    lines[place] = format!("{}:value 1}}", lines[place].split(":value").next().expect("it has a value"));
+    let story = open(&lines.join("\n"));
+    let found = check(&story, "linearizability");
+    assert_eq!((found.holds, numbers(&story, &found.lines)[1]), (Some(false), place as u64 + 1));
+}
+
+#[test]
+fn every_form_of_a_history_gives_the_same_finding() {
+    let plain = edn("0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2");
+    let logged = |prefix: &str| {
+        let entries = ["0\t:invoke\t:write\t1", "0\t:ok\t:write\t1", "1\t:invoke\t:read\tnil", "1\t:ok\t:read\t2"];
+        entries.map(|entry| format!("{prefix}{entry}\n")).concat()
+    };
+    let json = r#"[{"process":0,"type":"invoke","f":"write","value":1},{"process":0,"type":"ok","f":"write","value":1},
+        {"process":1,"type":"invoke","f":"read","value":null},{"process":1,"type":"ok","f":"read","value":2}]"#;
+    for form in [
+        format!("; a comment with a [\n[{plain} ; and a \"\n]"),
+        format!("({plain})"),
+        plain.replace('{', "#jepsen.history.Op{:error #object[x \"}\\u0000\" #{1.5 \\]}], "),
+        plain.replace(", ", "\n "),
+        logged(""),
+        logged("INFO  jepsen.util - "),
+        logged("2026-12-18 22:53:39,812{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
+        plain.lines().map(|map| format!("INFO  jepsen.core - {map}\n")).collect(),
+        format!("INFO [2026-12-18 22:53:39,800] jepsen test runner - jepsen.core Running test\n{plain}"),
+        json.to_owned(),
+    ] {
+        let story = open(&form);
+        assert!(
+            check(&story, "linearizability").text.starts_with("No order explains \"read 2\" of process 1."),
+            "{form}"
+        );
+        assert_eq!(story.problems, [""; 0], "{form}");
+    }
+}
+
+#[test]
+fn independent_keys_are_separate_registers() {
+    let history = |read: &str| {
+        edn(&format!(
+            "0 invoke write [:a 1]; 0 ok write [:a 1]; 0 invoke write [:b 2]; 0 ok write [:b 2]; \
+             0 invoke cas [:a [1 3]]; 0 ok cas [:a [1 3]]; 1 invoke read [:b nil]; 1 ok read [:b {read}]"
+        ))
+    };
+    assert_eq!([holds(&history("2")), holds(&history("3"))], [Some(true), Some(false)]);
+}
+
+#[test]
+fn a_register_may_begin_with_zero_and_the_check_says_so() {
+    let story = open(&edn("0 invoke read nil; 0 ok read 0"));
+    assert!(alarms(&story).is_empty() && story.checks[0].text.ends_with("holds 0 at first."));
+    assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
+}
+
+#[test]
+fn an_unknown_workload_is_drawn_and_said_to_be_unchecked() {
+    let story = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
+    assert!(story.checks.is_empty() && story.missing[0].starts_with("Linearizability is unchecked"));
+    assert_eq!(story.spans[0].text, "txn [[:append 1 2]]");
+}
+
+#[test]
+fn a_write_that_is_cut_off_raises_no_false_alarm() {
+    let story = open(&edn("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"));
+    assert_eq!((story.checks[0].holds, story.spans.len()), (None, 1));
+    assert_eq!(story.problems, ["Line 2 of file1 is cut off or damaged and is left out."]);
+}
+
+/// An operation for the brute-force search: what it must find, what it leaves, its call, and its answer if it has one.
+type Plain = (Option<u64>, Option<u64>, usize, Option<usize>);
+
+fn has_order(left: &[Plain], value: u64) -> bool {
+    left.iter().all(|operation| operation.3.is_none())
+        || left.iter().enumerate().any(|(place, (finds, leaves, call, _))| {
+            let may_go = finds.is_none_or(|it| it == value) && left.iter().all(|it| it.3.is_none_or(|end| end > *call));
+            may_go && has_order(&[&left[..place], &left[place + 1..]].concat(), leaves.unwrap_or(value))
+        })
+}
+
+#[test]
+fn the_check_agrees_with_brute_force_on_the_verdict_and_the_first_point() {
+    let mut linearizable = 0;
+    for seed in 0..600 {
+        let mut rng = Rng::new(seed, 1);
+        let mut entries = vec!["9 invoke write 1".to_owned(), "9 ok write 1".to_owned()];
+        let (mut operations, mut open_calls) = (Vec::<Plain>::new(), Vec::new());
+        while operations.len() < 6 || !open_calls.is_empty() {
+            if operations.len() < 6 && (open_calls.is_empty() || rng.below(2) == 0) {
+                let (process, a, b) = (operations.len(), 1 + rng.below(2), 1 + rng.below(3));
+                let kinds = [
+                    (Some(a), None, format!("read {a}")),
+                    (None, Some(b), format!("write {b}")),
+                    (Some(b), Some(a), format!("cas [{b} {a}]")),
+                ];
+                let (finds, leaves, text) = kinds[rng.below(3) as usize].clone();
+                operations.push((finds, leaves, entries.len(), None));
+                entries.push(format!("{process} invoke {text}"));
+                open_calls.push((process, text));
+            } else {
+                let (process, text) = open_calls.swap_remove(rng.below(open_calls.len() as u64) as usize);
+                operations[process].3 = (rng.below(3) > 0).then_some(entries.len());
+                entries.push(format!("{process} {} {text}", operations[process].3.map_or("info", |_| "ok")));
+            }
+        }
+        let fails = |end: &usize| {
+            let called = operations.iter().filter(|it| it.2 <= *end);
+            !has_order(&called.map(|it| (it.0, it.1, it.2, it.3.filter(|at| at <= end))).collect::<Vec<_>>(), 1)
+        };
+        let first = (0..entries.len()).find(fails);
+        let found = open(&edn(&entries.join(";"))).checks.remove(0);
+        assert_eq!((found.holds, found.at), (Some(first.is_none()), first.map(|at| at as i64)), "{entries:?}");
+        linearizable += u32::from(first.is_none());
+    }
+    assert!((100..500).contains(&linearizable), "{linearizable} of 600 are linearizable");
+}
+
+#[test]
+fn the_porcupine_sample_fails_at_its_stale_read_as_json_and_as_html() {
+    let data = sample(PORCUPINE);
+    let page =
+        format!("<!doctype html>\n<title>Porcupine</title>\n<script>\nconst data = {data}\nrender(data)</script>");
+    for (text, line) in [(data.clone(), 1), (page, 4)] {
+        let story = open(&text);
+        assert_eq!(lanes(&story), ["client 0", "client 1", "client 2", "n1"]);
+        assert_eq!(alarms(&story), ["linearizability", "Porcupine's own model"]);
+        let found = &story.checks[0];
+        assert!(found.text.contains("of client 1") && !found.text.contains("process"), "{}", found.text);
+        assert_eq!((found.at, numbers(&story, &found.lines)), (Some(55_000), vec![line, line]));
+        let outlined = story.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));
+        assert_eq!(outlined.map(|span| &span.text).collect::<Vec<_>>(), ["write(2)", "read() = 1"]);
+        assert_eq!((story.spans.len(), story.marks.len()), (6, 1));
+    }
+}
+
+#[test]
+fn jepsen_and_porcupine_convert_into_each_other_and_keep_their_verdicts() {
+    let to = |text: &str, target| converted(text, target).expect("it converts").text;
+    let data = to(&sample(JEPSEN), Target::Porcupine);
+    assert_eq!(open(&data).checks, open(&sample(JEPSEN)).checks);
+    assert_eq!(open(&to(&data, Target::Jepsen)).checks, open(&sample(JEPSEN)).checks);
+    let story = open(&to(&sample(PORCUPINE), Target::Jepsen));
+    assert_eq!((story.checks[0].holds, story.checks[0].at), (Some(false), Some(55_000)));
+}
+
+#[test]
+fn a_history_takes_its_start_from_the_option_or_else_from_jepsens_log_or_else_from_the_servers() {
+    let history = "{:process 0, :type :invoke, :f :write, :value 1, :time 2000000}";
+    let log = "2026-12-18 22:53:39,802{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t1";
+    let servers = sample(super::ETCD_TRACE);
+    let call = |files: &[&str], start: Option<i64>| {
+        let mut reader = reader(files);
+        start.into_iter().for_each(|start| reader.start_history_at(start));
+        let story = reader.finish();
+        assert_eq!((lanes(&story), &story.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
+        let call = story.spans.iter().find(|span| span.text == "write 1").expect("it is drawn");
+        assert_eq!(story.lines[call.lines[0].0 as usize].text, history);
+        (call.from, story.missing.iter().any(|sentence| sentence.contains("--history-start")))
+    };
+    assert_eq!(call(&[&servers, history, log], Some(7_000)), (9_000, false));
+    assert_eq!(call(&[&servers, history, log], None), (1_797_634_419_802_000, false));
+    assert_eq!(call(&[&servers, history], None), (open(&servers).begin + 2_000, true));
+}
+
+/// Five clients overlap all the time on five values. Each operation takes effect between its call and its answer.
+fn long_history(operations: usize) -> Vec<String> {
+    let (mut rng, mut value, mut entries) = (Rng::new(7, 1), 0, vec!["0 invoke write 0".into(), "0 ok write 0".into()]);
+    let mut clients = [const { None::<(u64, u64, u64, Option<String>)> }; 5];
+    while entries.len() < 2 * operations {
+        let client = rng.below(5) as usize;
+        let text =
+            |kind, a, b| [format!("read {a}"), format!("write {a}"), format!("cas [{a} {b}]")][kind as usize].clone();
+        clients[client] = match clients[client].take() {
+            None => {
+                let (kind, a, b) = (rng.below(3), rng.below(5), rng.below(5));
+                entries.push(format!("{client} invoke {}", text(kind, a, b)));
+                Some((kind, a, b, None))
+            }
+            Some((kind, a, b, None)) => {
+                let outcome = if kind == 2 && a != value { "fail" } else { "ok" };
+                let answer = format!("{client} {outcome} {}", text(kind, if kind == 0 { value } else { a }, b));
+                value = [value, a, if a == value { b } else { value }][kind as usize];
+                Some((kind, a, b, Some(answer)))
+            }
+            Some((.., Some(answer))) => {
+                entries.push(answer);
+                None
+            }
+        };
+    }
+    entries
+}
+
+#[test]
+fn a_long_history_with_few_values_holds_and_fails_at_a_late_read_of_a_value_that_was_never_written() {
+    let mut entries = long_history(1_000);
+    assert_eq!(holds(&edn(&entries.join(";"))), Some(true));
+    let place = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
+    entries[place] = "1 ok read 9".into();
+    let found = open(&edn(&entries.join(";"))).checks.remove(0);
+    assert_eq!((found.at, found.text.contains("ran out")), (Some(place as i64), false));
+}

@@ -1,0 +1,80 @@
+//! Counterexamples of TLC and traces in ITF.
+
+use quorumscope_story::import::Target;
+use quorumscope_story::{Axis, Story};
+
+use super::{alarms, arrows, check, converted, lanes, last, leaders, numbers, open, sample};
+
+fn marks(story: &Story) -> Vec<&str> {
+    story.marks.iter().map(|mark| mark.text.as_str()).collect()
+}
+
+#[test]
+fn the_tlc_sample_has_two_leaders_in_its_seventh_state() {
+    let story = open(&sample("tlc-two-leaders.json"));
+    assert_eq!((story.axis, lanes(&story), story.marks.len()), (Axis::Step, vec!["n1", "n2", "n3"], 7));
+    assert_eq!(leaders(&story), [(1, "n2"), (1, "n1")]);
+    let safety = check(&story, "election safety");
+    assert_eq!((safety.holds, safety.at), (Some(false), Some(7)));
+    assert_eq!(marks(&story)[3], "Vote(n = n1, c = n2)");
+    assert_eq!([last(&story, "n1", "votedFor"), last(&story, "", "count")], ["[n1, n2]", "[n2, n1]"]);
+    assert_eq!(arrows(&story), [("n1", "n2"), ("n2", "n1")]);
+}
+
+#[test]
+fn a_lasso_is_told_by_the_last_action() {
+    let story = open(&sample("tlc-lasso.json"));
+    assert_eq!(lanes(&story), ["0", "1", "2"]);
+    assert_eq!(marks(&story)[5..], ["Next", "Back to state 1: the behaviour repeats forever."]);
+    assert_eq!([last(&story, "2", "term"), last(&story, "", "leader")], ["1", "2"]);
+}
+
+#[test]
+fn the_quint_sample_has_two_leaders_in_nine_states() {
+    let story = open(&sample("quint-two-leaders.itf.json"));
+    assert_eq!((lanes(&story), story.marks.len(), story.leaders.len()), (vec!["1", "2", "3"], 9, 2));
+    assert_eq!((alarms(&story), story.checks[0].at), (vec!["election safety"], Some(8)));
+    assert_eq!(marks(&story)[..2], ["init", "stand(c = 2, n = 1)"]);
+    assert!(story.values.iter().all(|value| !value.name.contains("mbt") && !value.value.contains('#')));
+}
+
+#[test]
+fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
+    let story = open(
+        r#"{"counterexample":{"action":[],"state":[
+        [1,{"state":["Leader","Follower"],"currentTerm":[1,1],"queue":[]}],
+        [2,{"state":["Leader","Leader"],"currentTerm":[1,2],"queue":[7,8]}]]}}"#,
+    );
+    assert_eq!((leaders(&story), alarms(&story)), (vec![(1, "1"), (2, "2")], vec![]));
+    assert_eq!((numbers(&story, &story.leaders[1].lines), last(&story, "", "queue")), (vec![3], "[7, 8]"));
+}
+
+#[test]
+fn itf_without_meta_with_plain_numbers_and_older_variants_is_read() {
+    let story = open(
+        r##"{"vars":["nodes"],"loop":0,"states":[{"nodes":{"#map":[
+        ["a",{"role":{"tag":"Leader","value":{}},"term":3}],["b",{"role":{"tag":"Follower","value":{}},"term":3}]]}}]}"##,
+    );
+    assert_eq!((leaders(&story), last(&story, "b", "nodes.role")), (vec![(3, "a")], "Follower"));
+    assert!(marks(&story)[1].starts_with("Back to state 0"));
+}
+
+#[test]
+fn tlc_converts_to_itf_with_the_same_values_and_lasso() {
+    let values = |story: Story| story.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
+    for (name, back) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
+        let itf = converted(&sample(name), Target::Itf).expect("it converts").text;
+        assert_eq!(open(&itf).formats, ["ITF trace"]);
+        assert_eq!(values(open(&itf)), values(open(&sample(name))));
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&itf).expect("it is JSON")["loop"].as_u64(), back);
+    }
+}
+
+#[test]
+fn a_counterexample_that_is_cut_off_anywhere_gets_one_sentence() {
+    let text = sample("tlc-lasso.json");
+    assert_eq!(open(&text).problems, [""; 0]);
+    for end in text.len() / 3..text.trim_end().len() {
+        assert_eq!(open(&text[..end]).problems.len(), 1, "{}", &text[..end]);
+    }
+}

@@ -1,0 +1,84 @@
+//! ShiViz logs, read and written.
+
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
+use quorumscope_lab::trace::file;
+use quorumscope_story::import::Target;
+
+use super::{ETCD_TRACE, alarms, arrows, converted, lanes, numbers, open, reader, sample};
+
+const SAMPLE: &str = "govector-shiviz.log";
+const ARROWS: [(&str, &str); 4] = [("n1", "n2"), ("n2", "n1"), ("n1", "n3"), ("n3", "n1")];
+
+#[test]
+fn the_govector_sample_has_thirteen_events_and_four_arrows_also_with_crlf() {
+    for text in [sample(SAMPLE), sample(SAMPLE).replace('\n', "\r\n")] {
+        let story = open(&text);
+        assert_eq!((story.marks.len(), arrows(&story), alarms(&story)), (13, ARROWS.to_vec(), vec![]));
+        assert_eq!(story.marks[12].text, "INFO leader of term 1");
+        assert_eq!(numbers(&story, &story.arrows[0].lines), [8, 20]);
+    }
+}
+
+#[test]
+fn the_files_of_single_hosts_need_no_expression() {
+    let text = sample(SAMPLE);
+    let lines: Vec<_> = text.lines().skip(3).collect();
+    assert_eq!(
+        arrows(&reader(&[&lines[..14], &lines[14..20], &lines[20..]].map(|part| part.join("\n"))).finish()),
+        ARROWS
+    );
+    assert_eq!(arrows(&open("sends\na {\"a\":1}\nreceives\nb {\"a\":1, \"b\":1}\n")), [("a", "b")]);
+}
+
+#[test]
+fn a_files_own_expression_and_delimiter_are_used() {
+    let story = open(
+        "\\[(?<id>\\d{1,2})\\] (?<host>\\w+)\\/(?<clock>{[^}]*}) (?<event>.*)\n=== (?<trace>.*) ===\n=== one ===\n\
+         [1] a/{\"a\":1} sends\n[22] b/{\"a\":1,\"b\":1} receives\n=== two ===\n[1] c/{\"c\":1} alone\n",
+    );
+    assert_eq!((lanes(&story), arrows(&story)), (vec!["a", "b"], vec![("a", "b")]));
+    assert_eq!(story.problems, ["file1 holds 2 executions and only the first is shown; split the file."]);
+    assert!(open("(?=x)(?<host>.)(?<clock>.)\n\n").problems[0].starts_with("The regular expression of file1"));
+}
+
+#[test]
+fn clocks_that_skip_or_contradict_are_drawn_and_named() {
+    for (old, new, line) in [
+        (r#"{"n1":7,"#, r#"{"n1":8,"#, 16),
+        (r#"{"n1":2}"#, r#"{"n1":2, "n2":3}"#, 8),
+        (r#"{"n1":5, "n2":3, "n3":2}"#, r#"{"n1":5, "n2":2, "n3":2}"#, 26),
+    ] {
+        let story = open(&sample(SAMPLE).replace(old, new));
+        assert_eq!((story.marks.len(), numbers(&story, &story.checks[0].lines)), (13, vec![line]), "{new}");
+    }
+}
+
+#[test]
+fn a_written_log_begins_with_two_lines_and_has_clocks_that_agree() {
+    let written = |text: &str| converted(text, Target::ShiViz).expect("it has arrows").text;
+    let log = written(&sample(SAMPLE));
+    assert!(log.starts_with("(?<host>\\S*) (?<clock>{.*})\\n(?<event>.*)\n\nn1 {\"n1\":1}\n"));
+    assert_eq!((open(&log).marks.len(), arrows(&open(&log))), (13, ARROWS.to_vec()));
+    let story = open(&written(&sample(ETCD_TRACE)));
+    assert_eq!((lanes(&story), alarms(&story)), (vec!["1", "2", "3", "4"], vec![]));
+    assert!(story.arrows.len() > 100);
+}
+
+#[test]
+fn a_quorumscope_trace_converts_to_shiviz_and_does_not_open() {
+    let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("it is valid");
+    run.set_recording(true);
+    run.run_until(quorumscope_core::types::Time(500_000));
+    let trace = file::write(file::Header::recording("raft", "a run"), &run.take_records());
+    let story = open(&converted(&trace, Target::ShiViz).expect("it converts").text);
+    assert_eq!((lanes(&story), alarms(&story)), (vec!["n1", "n2", "n3"], vec![]));
+    assert!(story.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
+    assert_eq!(open(&trace).problems, ["file1 is a Quorumscope trace; use `quorumscope trace show`."]);
+}
+
+#[test]
+fn a_log_that_is_cut_off_is_a_problem_and_no_violation() {
+    let story = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
+    assert_eq!(alarms(&story), [""; 0]);
+    assert_eq!(story.problems, ["Event 3 of n2 is absent; a file may be cut off or missing."]);
+}

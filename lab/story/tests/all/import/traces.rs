@@ -1,0 +1,109 @@
+//! State traces of etcd-io/raft, and OTLP spans.
+
+use quorumscope_story::{Axis, MarkKind, SpanKind};
+
+use super::{ETCD_TRACE, alarms, arrows, check, lanes, last, leaders, name, numbers, open, reader, sample};
+
+/// The state trace with one replacement on one line.
+fn doctored(number: usize, old: &str, new: &str) -> String {
+    let mut lines: Vec<_> = sample(ETCD_TRACE).lines().map(str::to_owned).collect();
+    assert!(lines[number - 1].contains(old));
+    lines[number - 1] = lines[number - 1].replace(old, new);
+    lines.join("\n")
+}
+
+#[test]
+fn the_state_trace_has_two_leaders_a_snapshot_a_restart_and_no_alarm() {
+    let story = open(&sample(ETCD_TRACE));
+    assert_eq!((story.axis, lanes(&story)), (Axis::Wall, vec!["1", "2", "3", "4"]));
+    assert_eq!(leaders(&story), [(1, "1"), (2, "2")]);
+    assert_eq!(numbers(&story, &story.leaders[1].lines), [366]);
+    for lane in lanes(&story) {
+        assert_eq!(["last_index", "commit"].map(|variable| last(&story, lane, variable)), ["11", "11"]);
+    }
+    assert_eq!((story.checks.len(), alarms(&story), &story.problems), (5, vec![], &vec![]));
+    let snapshots: Vec<_> = story.marks.iter().filter(|mark| mark.kind == MarkKind::Snapshot).collect();
+    assert_eq!(snapshots.iter().map(|mark| numbers(&story, &mark.lines)).collect::<Vec<_>>(), [[254]]);
+    let down: Vec<_> = story.spans.iter().filter(|span| span.kind == SpanKind::Down).collect();
+    assert_eq!(down.iter().map(|span| name(&story, span.lane)).collect::<Vec<_>>(), ["1"]);
+    assert!(story.leaders[0].until.is_some_and(|until| until < story.leaders[1].from));
+    let arrived = story.arrows.iter().filter(|arrow| arrow.received.is_some_and(|at| at >= arrow.sent)).count();
+    let from_others = |line: &&str| {
+        line.contains("\"Receive")
+            && !["1", "2"].iter().any(|id| line.contains(&format!(r#""from":"{id}","to":"{id}""#)))
+    };
+    assert_eq!(arrived, sample(ETCD_TRACE).lines().filter(from_others).count());
+}
+
+#[test]
+fn each_check_of_a_state_trace_names_the_doctored_line() {
+    for (number, old, new, property) in [
+        (20, "StateFollower", "StateLeader", "election safety"),
+        (358, r#""state":{"term":2"#, r#""state":{"term":1"#, "term monotonicity"),
+        (450, r#""term":1"#, r#""term":0"#, "term monotonicity"),
+        (358, r#""commit":9"#, r#""commit":3"#, "commit monotonicity"),
+        (358, r#""log":9"#, r#""log":8"#, "commit bounds"),
+        (358, r#""MsgVoteResp","term":2"#, r#""MsgVoteResp","term":1"#, "vote uniqueness"),
+    ] {
+        let story = open(&doctored(number, old, new));
+        assert_eq!(alarms(&story), [property], "line {number}");
+        assert!(numbers(&story, &check(&story, property).lines).contains(&(number as u64)));
+    }
+}
+
+#[test]
+fn a_restart_may_take_back_a_term_that_no_other_member_has_heard_of() {
+    let event = |name: &str, term: u64, role: &str| {
+        format!(
+            r#"{{"event":{{"name":"{name}","nid":"1","state":{{"term":{term},"commit":0}},"role":"State{role}","log":0}}}}"#
+        )
+    };
+    let (stands, follows) = (event("BecomeCandidate", 5, "Candidate"), event("BecomeFollower", 4, "Follower"));
+    assert!(alarms(&open(&[&*stands, &event("InitState", 0, "Follower"), &follows].join("\n"))).is_empty());
+    assert_eq!(alarms(&open(&[stands, follows].join("\n"))), ["term monotonicity"]);
+}
+
+#[test]
+fn a_file_for_each_member_gives_the_same_leaders_and_arrows() {
+    let whole = sample(ETCD_TRACE);
+    let of = |id| {
+        whole.lines().filter(|line| line.contains(&format!(r#""nid":"{id}","state""#))).collect::<Vec<_>>().join("\n")
+    };
+    let (parts, whole) = (reader(&[4, 2, 3, 1].map(of)).finish(), open(&whole));
+    assert_eq!((leaders(&parts), arrows(&parts), alarms(&parts)), (leaders(&whole), arrows(&whole), vec![]));
+}
+
+#[test]
+fn a_truncated_line_gets_one_sentence_and_the_rest_is_shown() {
+    let text = sample(ETCD_TRACE);
+    let story = open(&text[..text.len() - 40]);
+    assert_eq!(story.problems, ["Line 476 of file1 is cut off or damaged and is left out."]);
+    assert_eq!(story.leaders.len(), 2);
+}
+
+#[test]
+fn the_otlp_sample_has_a_child_and_its_parent_on_the_lines_where_they_begin() {
+    let text = sample("otlp-rust-http.json");
+    let story = open(&text);
+    assert_eq!((lanes(&story), story.spans.len()), (vec!["unknown_service:o"], 2));
+    assert!(story.arrows.is_empty() && story.problems.is_empty() && story.missing.is_empty());
+    let child = story.spans.iter().find(|span| span.text == "receive").expect("the child is there");
+    assert_eq!(child.from, 1_797_634_654_498_579);
+    let after_its_brace = text.lines().nth(numbers(&story, &child.lines)[0] as usize + 1);
+    assert!(after_its_brace.is_some_and(|line| line.contains("9844b33c1bf2407d")));
+}
+
+#[test]
+fn a_child_on_another_instance_gets_an_arrow_even_before_its_parent() {
+    let request = |instance: &str, id: &str, parent: &str, start: u64| {
+        let attribute = |key, value| serde_json::json!({ "key": key, "value": { "stringValue": value } });
+        let span = serde_json::json!({ "traceId": "aa", "spanId": id, "parentSpanId": parent, "name": "append",
+            "startTimeUnixNano": start.to_string(), "endTimeUnixNano": "9000", "status": { "code": 2 } });
+        let attributes = [attribute("service.name", "kv"), attribute("service.instance.id", instance)];
+        serde_json::json!({ "resourceSpans": [{ "resource": { "attributes": attributes }, "scopeSpans": [{ "spans": [span] }] }] })
+    };
+    let story = open(&format!("{}\n{}\n", request("b", "02", "01", 3_000), request("a", "01", "", 1_000)));
+    assert_eq!(arrows(&story), [("kv a", "kv b")]);
+    assert_eq!((story.arrows[0].received, numbers(&story, &story.arrows[0].lines)), (Some(3), vec![2, 1]));
+    assert!(story.spans.iter().all(|span| span.kind == SpanKind::Failed));
+}

@@ -1,0 +1,83 @@
+//! The laboratory continues from a moment of a story.
+
+use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_story::import::{WhatIfError, what_if};
+use quorumscope_story::{SpanKind, Story};
+
+use super::{ETCD_TRACE, JEPSEN, name, open, sample};
+
+fn start(story: &Story, at: i64) -> Run {
+    let toml = what_if(story, at).expect("it has members");
+    Run::new(&Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"))).expect("it is valid")
+}
+
+/// The term and the log length of each node.
+fn states(run: &Run) -> Vec<(u64, usize)> {
+    run.simulation().view().nodes.iter().map(|(_, node)| (node.status.term.0, node.log.len())).collect()
+}
+
+#[test]
+fn the_laboratory_starts_with_the_terms_and_lengths_of_the_moment_and_its_down_member() {
+    let story = open(&sample(ETCD_TRACE));
+    let down = story.spans.iter().find(|span| span.kind == SpanKind::Down).expect("member 1 restarts");
+    let mut run = start(&story, down.until - 1);
+    assert_eq!(states(&run), [(1, 9), (2, 11), (2, 11), (2, 11)]);
+    run.run_until(quorumscope_core::types::Time(100_000));
+    assert_eq!(run.leader().map(|node| node.0), Some(2));
+    assert_eq!(states(&run).iter().map(|state| state.1).collect::<Vec<_>>(), [9, 12, 12, 12]);
+}
+
+#[test]
+fn every_moment_of_the_trace_is_a_valid_start_and_a_later_member_is_absent() {
+    let story = open(&sample(ETCD_TRACE));
+    let sizes: std::collections::BTreeSet<_> =
+        story.values.iter().map(|it| states(&start(&story, it.at)).len()).collect();
+    assert_eq!(Vec::from_iter(sizes), [3, 4]);
+}
+
+#[test]
+fn long_logs_are_cut_or_scaled_and_a_comment_says_so() {
+    for (lengths, expected, comment) in [
+        (["5000", "4990", "5000", "5000"], [100, 90, 100, 100], "The first 4900 entries"),
+        (["5000", "0", "2500", "1"], [100, 0, 50, 1], "One entry stands for 50 entries"),
+    ] {
+        let mut story = open(&sample(ETCD_TRACE));
+        for value in story.values.iter_mut().filter(|value| value.name == "last_index") {
+            value.value = lengths[value.lane.expect("it is a member's").0 as usize].into();
+        }
+        assert_eq!(states(&start(&story, story.end)), expected.map(|length| (2, length)));
+        assert!(what_if(&story, story.end).is_ok_and(|toml| toml.contains(comment)));
+    }
+}
+
+#[test]
+fn the_logs_of_servers_give_their_leader_and_a_history_gives_a_sentence() {
+    let story = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
+    let leadership = &story.leaders[2];
+    let mut run = start(&story, leadership.from + 1_000);
+    assert_eq!(states(&run)[leadership.leader.0 as usize].0, 4, "the term of {}", name(&story, leadership.leader));
+    run.run_until(quorumscope_core::types::Time(100_000));
+    assert_eq!(run.leader().map(|node| node.0), Some(leadership.leader.0 + 1));
+    assert_eq!(what_if(&open(&sample(JEPSEN)), 0), Err(WhatIfError::NoMembers));
+}
+
+#[test]
+fn the_old_indexes_in_the_logs_of_servers_are_no_log_lengths() {
+    let story = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
+    assert!(story.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
+    assert!(states(&start(&story, story.end)).iter().all(|(_, length)| *length == 0));
+    assert!(what_if(&story, story.end).is_ok_and(|toml| toml.contains("does not tell the log lengths")));
+}
+
+#[test]
+fn match_indexes_count_only_under_a_leader_and_none_exceeds_its_own() {
+    let mut story = open(&sample(ETCD_TRACE));
+    story.formats = vec!["etcd status".into()];
+    for value in story.values.iter_mut().filter(|value| value.name == "last_index") {
+        value.name = "match".into();
+        value.value = ["0", "8", "9", "5"][value.lane.expect("it is a member's").0 as usize].into();
+    }
+    assert_eq!(states(&start(&story, story.end)), [5, 8, 8, 5].map(|length| (2, length)));
+    story.leaders.clear();
+    assert_eq!(states(&start(&story, story.end)), [(2, 0); 4]);
+}

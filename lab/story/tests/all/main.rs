@@ -1,0 +1,65 @@
+//! Real logs, and what changes to them must and must not change in their story.
+
+mod bad_input;
+mod collectors;
+mod import;
+mod partial;
+mod reports;
+mod samples;
+mod servers;
+
+use quorumscope_story::{Cause, Logs, Story};
+
+/// The name and the text of each file.
+type Files = Vec<(String, String)>;
+
+/// A leadership: its term, its leader, and its cause with whether that is sure.
+type Row = (Option<u64>, String, Option<(Cause, bool)>);
+
+fn load(names: [String; 3]) -> Files {
+    let text =
+        |name: &str| std::fs::read_to_string(format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR")));
+    names.map(|name| (name.clone(), text(&name).unwrap())).into()
+}
+
+fn etcd() -> Files {
+    load([1, 2, 3].map(|n| format!("etcd-server-e{n}.log")))
+}
+
+fn hashicorp() -> Files {
+    load([1, 2, 3].map(|n| format!("hashicorp-raft-{n}.log")))
+}
+
+fn fault(run: &str) -> Files {
+    load([1, 2, 3].map(|n| format!("faults/{run}/m{n}.log")))
+}
+
+fn read(files: &[(String, impl AsRef<[u8]>)]) -> Story {
+    let mut logs = Logs::default();
+    for (name, bytes) in files {
+        logs.begin_file(name);
+        logs.push(bytes.as_ref());
+    }
+    logs.finish()
+}
+
+/// Replaces each line by what `change` makes of the file's index and the line.
+fn edit(files: &Files, change: impl Fn(usize, &str) -> String) -> Files {
+    let lines = |n: usize, text: &str| text.lines().map(|line| change(n, line)).collect();
+    files.iter().enumerate().map(|(n, (name, text))| (name.clone(), lines(n, text))).collect()
+}
+
+fn keep(files: &Files, test: impl Fn(&str) -> bool) -> Files {
+    edit(files, |_, line| if test(line) { format!("{line}\n") } else { String::new() })
+}
+
+fn rows(story: &Story) -> Vec<Row> {
+    let name = |lane: u32| story.lanes[lane as usize].name.clone();
+    let rows =
+        story.leaders.iter().map(|led| (led.term, name(led.leader.0), led.ending.as_ref().map(|e| (e.cause, e.sure))));
+    rows.collect()
+}
+
+fn row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> Row {
+    (Some(term), leader.to_owned(), ending)
+}

@@ -1,0 +1,27 @@
+// quorum-scope.figure.js: the player. It fetches the engine from its own folder.
+
+import init from "engine";
+import { buildOf, compile, link } from "../../../../web/static/rest.js";
+import { download, opener } from "../engine.js";
+
+const load = async (name) => compile(await download(new URL(name, import.meta.url)));
+
+async function start() {
+  const first = await load("quorum-scope.wasm");
+  const exports = await init({ module_or_path: first });
+  const globals = Object.values(exports).filter((item) => item instanceof WebAssembly.Global);
+  return { first, exports, idle: globals.map((global) => [global, global.value]) };
+}
+
+async function complete({ first, exports, idle }) {
+  try {
+    link(first, exports, await load(`quorum-scope.rest.wasm?${buildOf(first)}`));
+  } finally {
+    // Each call that trapped has left its frames on the engine's stack.
+    for (const [global, value] of idle) {
+      if (global.value !== value) global.value = value;
+    }
+  }
+}
+
+export const open = opener(start, complete);

@@ -1,0 +1,72 @@
+// A browser, a server and axe-core for tests under `node --test`. The packages come from xtask/package.json.
+
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import { createRequire } from "node:module";
+import { delimiter, extname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+export const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
+export const DIST = process.env.QUORUMSCOPE_PAGE ?? join(ROOT, "dist");
+export const tool = createRequire(join(ROOT, "xtask/"));
+
+const BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
+const TYPES = {
+  ".html": "text/html; charset=utf-8",
+  ".js": "text/javascript",
+  ".mjs": "text/javascript",
+  ".css": "text/css",
+  ".svg": "image/svg+xml",
+  ".wasm": "application/wasm",
+};
+
+/** Starts `$CHROME`, a Chromium from PATH, or the installed Chrome. */
+export function launch() {
+  const paths = BROWSERS.flatMap((name) => process.env.PATH.split(delimiter).map((folder) => join(folder, name)));
+  const executablePath = process.env.CHROME ?? paths.find(existsSync);
+  return tool("playwright-core").chromium.launch({
+    ...(executablePath ? { executablePath } : { channel: "chrome" }),
+    chromiumSandbox: process.getuid?.() !== 0,
+    args: ["--disable-gpu", "--disable-quic"],
+  });
+}
+
+/** Serves a folder on loopback. `files` maps further paths to their content, and `headersOf` a path to headers. */
+export async function serve(folder, headersOf = () => ({})) {
+  const files = new Map([["/favicon.ico", ""]]);
+  const server = createServer(async (request, response) => {
+    const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "/index.html");
+    const body = files.get(path) ?? (await readFile(join(folder, path)).catch(() => null));
+    const type = TYPES[extname(path)] ?? "application/octet-stream";
+    response.writeHead(body === null ? 404 : 200, { "Content-Type": type, ...headersOf(path) }).end(body);
+  });
+  await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const close = () => server.close().closeAllConnections();
+  return { url: `http://127.0.0.1:${server.address().port}`, files, close };
+}
+
+/** Opens a tab. Its `messages` lists the console and uncaught errors, and its `fetched` the requested paths. */
+export async function newTab(browser, options) {
+  const page = Object.assign(await browser.newPage(options), { messages: [], fetched: [] });
+  page.setDefaultTimeout(60_000);
+  page.on("console", (message) => page.messages.push(message.text()));
+  page.on("pageerror", (error) => page.messages.push(error.stack ?? error.message));
+  page.on("request", (request) => page.fetched.push(new URL(request.url()).pathname));
+  return page;
+}
+
+/** Drops files or folders of the disk on a page, as a file manager does. */
+export async function drop(page, files) {
+  const devtools = await page.context().newCDPSession(page);
+  for (const type of ["dragEnter", "dragOver", "drop"]) {
+    await devtools.send("Input.dispatchDragEvent", { type, x: 200, y: 200, data: { items: [], files, dragOperationsMask: 1 } });
+  }
+}
+
+/** Lists what axe-core finds, one line for each element. */
+export async function axe(page) {
+  await page.evaluate(tool("axe-core").source);
+  const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
+  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
+}

@@ -1,0 +1,109 @@
+// What the matrix checks of a figure in a browser.
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { blocks, read } from "../../../docs/site/sources.js";
+import { serve } from "../element/test/harness.mjs";
+import { install, root } from "./tools.mjs";
+
+export const GUIDE = blocks(read("docs/embedding.md"));
+
+/** The guide's scenario, and lines that Markdown, templates and smart punctuation like to change. */
+export const SCENARIO = `${GUIDE.find(({ language }) => language === "toml").code}
+# a -- b... "quoted" it's 1 < 2 && *1* _x_ {{ y }}
+[network]
+latency = [
+    "4ms",
+
+    "14ms",
+]`;
+
+/** Keys that some generator uses as shortcuts. */
+const SHORTCUTS = ["ArrowLeft", "ArrowRight", ..."snpfo/?.,+-"];
+
+const tool = createRequire(join(await install("pictures"), "/"));
+const { default: pixelmatch } = await import(pathToFileURL(tool.resolve("pixelmatch")));
+const { PNG } = tool("pngjs");
+
+/** Lifts the figure into the top layer at a fixed size. The page's styles still apply there, but not its transforms. */
+async function pictureOf(figure) {
+  await figure.evaluate(async (element) => {
+    Object.assign(element, { theme: "light", popover: "manual" });
+    element.style.cssText = "position: fixed; inset: 0 auto auto 0; width: 640px; margin: 0; padding: 0; border: 0";
+    // VitePress ships Inter, which the figure prefers.
+    element.style.setProperty("--qs-font", "sans-serif");
+    element.showPopover();
+    for (let frame = 0; frame < 3; frame++) await new Promise(requestAnimationFrame);
+    await element.seek("1s");
+  });
+  await figure.page().mouse.move(1000, 0);
+  const stage = figure.locator(".stage svg").first();
+  const picture = { png: await stage.screenshot(), svg: await stage.evaluate((svg) => svg.outerHTML) };
+  await figure.evaluate((element) => ["theme", "popover", "style"].forEach((name) => element.removeAttribute(name)));
+  return picture;
+}
+
+async function pictureOnEmptyPage(browser) {
+  const server = await serve(join(root, "target/package"));
+  server.files.set("/index.html", '<!doctype html><script src="quorum-scope.js"></script><body>');
+  const page = await browser.newPage();
+  try {
+    await page.goto(server.url);
+    await page.evaluate((scenario) => Quorumscope.create(document.body, { scenario }).ready, SCENARIO);
+    return await pictureOf(page.locator("quorum-scope"));
+  } finally {
+    await page.close();
+    server.close();
+  }
+}
+
+let expected;
+
+/** A figure must start because a reader sees it, and must have room. */
+export async function checkStarts(figure) {
+  await figure.scrollIntoViewIfNeeded();
+  await figure.locator(".stage [data-node]").first().waitFor();
+  const { width, height } = await figure.boundingBox();
+  assert.ok(width >= 400 && height >= 400, `the figure has only ${width} × ${height} pixels`);
+}
+
+/** Compares the text that a figure received, and what it draws. */
+export async function checkFigure(figure) {
+  expected ??= await pictureOnEmptyPage(figure.page().context().browser());
+  await checkStarts(figure);
+  assert.equal(await figure.evaluate((element) => element.source.trim()), SCENARIO);
+  const actual = await pictureOf(figure);
+  for (const [name, { png }] of Object.entries({ actual, expected })) {
+    writeFileSync(join(root, `target/embed-matrix/${name}.png`), png);
+  }
+  assert.equal(actual.svg, expected.svg);
+  const [one, other] = [actual, expected].map(({ png }) => PNG.sync.read(png));
+  const different = pixelmatch(one.data, other.data, undefined, one.width, one.height);
+  assert.equal(different, 0, `${different} pixels differ between actual.png and expected.png in target/embed-matrix`);
+}
+
+/** Checks that the figure and the page each keep their keys. */
+export async function checkKeys(figure) {
+  const page = figure.page();
+  const time = () => figure.evaluate((element) => element.ready.then(() => element.time));
+  const heard = await page.evaluateHandle(() => {
+    const keys = [];
+    for (const type of ["keydown", "keypress", "keyup"]) document.addEventListener(type, ({ key }) => keys.push(key));
+    return keys;
+  });
+  const [url, before] = [page.url(), await time()];
+  await figure.locator(".stage button").first().focus();
+  for (const key of [...SHORTCUTS, "ArrowRight"]) await page.keyboard.press(key);
+  assert.equal(page.url(), url);
+  assert.deepEqual(await heard.jsonValue(), []);
+  assert.ok(await figure.evaluate((element) => document.activeElement === element), "the page took the focus");
+  const after = await time();
+  assert.notEqual(after, before, "the arrow keys did not move the figure");
+
+  await page.keyboard.press("Escape");
+  await page.keyboard.press("Space");
+  assert.ok((await heard.jsonValue()).includes(" "), "the page did not get its key");
+  assert.deepEqual([await figure.evaluate((element) => element.state), await time()], ["paused", after]);
+}

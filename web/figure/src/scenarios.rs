@@ -1,0 +1,210 @@
+//! Which runs come with the page?
+//!
+//! They are ordinary scenario files, and each describes itself. Some have a lesson (`lessons`); a first visit opens the
+//! first of these. A lookup matches a scenario's name, its synonyms, and its former names, which older links still use.
+
+use quorumscope_lab::scenario::ProtocolName;
+
+use crate::lessons::{self, Page};
+
+mod others;
+
+pub use others::OTHERS;
+
+/// A scenario that comes with the page.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Built {
+    /// Its name in forms.
+    pub id: &'static str,
+    /// Its title; the scenario's own name.
+    pub title: &'static str,
+    /// Its earlier name, if it had one, and what else people call it, with bars between them.
+    pub also: &'static str,
+    /// When its key moment is, in milliseconds: it opens a little before. 0 is the end of the first timer.
+    pub at: u32,
+    /// What is worth trying; the first one says what to look at as it opens.
+    pub tries: &'static [&'static str],
+    /// The pages of its lesson, where it has one.
+    pub lesson: &'static [Page],
+    /// The scenario.
+    pub toml: &'static str,
+}
+
+/// A scenario with a lesson.
+const fn taught(
+    id: &'static str,
+    title: &'static str,
+    also: &'static str,
+    lesson: &'static [Page],
+    toml: &'static str,
+) -> Built {
+    Built { id, title, also, at: 0, tries: &[], lesson, toml }
+}
+
+/// A scenario to look at and to try things in.
+const fn shown(
+    id: &'static str,
+    title: &'static str,
+    also: &'static str,
+    at: u32,
+    tries: &'static [&'static str],
+    toml: &'static str,
+) -> Built {
+    Built { id, title, also, at, tries, lesson: &[], toml }
+}
+
+/// Those with a lesson, in the order in which they are taught.
+pub static LESSONS: [Built; 9] = [
+    taught(
+        "first-election",
+        "Leader election",
+        "The first election|vote|term|timeout|candidate",
+        &lessons::ELECTION,
+        include_str!("../scenarios/first-election.toml"),
+    ),
+    taught(
+        "log-replication",
+        "Log replication",
+        "|committed|commit index|quorum loss|majority",
+        &lessons::REPLICATION,
+        include_str!("../scenarios/log-replication.toml"),
+    ),
+    taught(
+        "split-vote",
+        "Split vote",
+        "A split vote|tie|random timeout|livelock",
+        &lessons::SPLIT_VOTE,
+        include_str!("../../../tests/scenarios/split-vote.toml"),
+    ),
+    taught(
+        "figure-8",
+        "Figure 8",
+        "Figure 8, held back|old entry on a majority|overwritten",
+        &lessons::FIGURE_8,
+        include_str!("../scenarios/figure-8.toml"),
+    ),
+    taught(
+        "cut-off-leader",
+        "Split brain",
+        "A cut-off leader cannot commit|network partition|two leaders|minority",
+        &lessons::SPLIT_BRAIN,
+        include_str!("../scenarios/cut-off-leader.toml"),
+    ),
+    taught(
+        "stale-read",
+        "Stale read",
+        "|linearizable read|read index|old leader",
+        &lessons::READS,
+        include_str!("../scenarios/stale-read.toml"),
+    ),
+    taught(
+        "snapshot",
+        "Snapshot install",
+        "A node comes back after the log is gone|log compaction|InstallSnapshot",
+        &lessons::SNAPSHOT,
+        include_str!("../../../tests/scenarios/snapshot.toml"),
+    ),
+    taught(
+        "pbft-two-faced-primary",
+        "Equivocating primary",
+        "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
+        &lessons::PBFT,
+        include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),
+    ),
+    taught(
+        "paxos-single-decree",
+        "Single-decree Paxos",
+        "|synod|ballot|promise",
+        &lessons::PAXOS,
+        include_str!("../../../tests/scenarios/paxos-single-decree.toml"),
+    ),
+];
+
+/// All of them, in the order of the list.
+pub fn all() -> impl Iterator<Item = &'static Built> {
+    LESSONS.iter().chain(&OTHERS)
+}
+
+/// The scenario of this id.
+#[must_use]
+pub fn by_id(id: &str) -> Option<&'static Built> {
+    all().find(|built| built.id == id)
+}
+
+/// The scenario of this name, or of this earlier name.
+#[must_use]
+pub fn by_name(name: &str) -> Option<&'static Built> {
+    let is_earlier = |built: &&Built| !name.is_empty() && built.also.split('|').next() == Some(name);
+    all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
+}
+
+/// The next scenario in the list. The scenarios for free experiments follow the last lesson.
+#[must_use]
+pub fn after(built: &Built) -> &'static Built {
+    all().skip_while(|other| other.id != built.id).nth(1).unwrap_or(&LESSONS[0])
+}
+
+impl Built {
+    /// The protocol that it runs.
+    #[must_use]
+    pub fn protocol(&self) -> ProtocolName {
+        let runs = |name: &ProtocolName| self.toml.contains(&format!("protocol = \"{}\"", name.name()));
+        ProtocolName::ALL.into_iter().find(runs).unwrap_or(ProtocolName::Raft)
+    }
+
+    /// Whether each typed word occurs in the scenario's title, synonyms, protocol name or id.
+    #[must_use]
+    pub fn fits(&self, typed: &str) -> bool {
+        let names = format!("{} {} {} {}", self.title, self.also, self.protocol().name(), self.id).to_lowercase();
+        typed.to_lowercase().split_whitespace().all(|word| names.contains(word))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorumscope_lab::scenario::Scenario;
+
+    #[test]
+    fn every_title_is_the_name_of_its_scenario_and_every_scenario_says_what_it_shows() {
+        for built in all() {
+            let scenario = Scenario::from_toml(built.toml).expect("it can be read");
+            assert_eq!(scenario.name, built.title);
+            assert_eq!(scenario.protocol, built.protocol());
+            assert!(!scenario.about.is_empty(), "{}", built.title);
+            assert!(built.lesson.is_empty() != built.tries.is_empty(), "{}", built.title);
+        }
+    }
+
+    #[test]
+    fn a_scenario_is_found_by_what_people_call_it() {
+        let found = |typed: &str| all().filter(|built| built.fits(typed)).map(|built| built.id).collect::<Vec<_>>();
+        for (typed, id) in [
+            ("network partition", "cut-off-leader"),
+            ("Byzantine", "pbft-two-faced-primary"),
+            ("quorum loss", "three"),
+            ("figure 8", "figure-8"),
+            ("joint", "members"),
+            ("leader crash", "leader-lost"),
+            ("equivocating", "pbft-two-faced-primary"),
+            ("raft snapshot", "snapshot"),
+            ("paxos livelock", "paxos-duelling-proposers"),
+        ] {
+            assert!(found(typed).contains(&id), "{typed}: {:?}", found(typed));
+        }
+        assert!(found("tendermint").is_empty());
+    }
+
+    #[test]
+    fn links_from_before_the_names_changed_still_find_their_scenario() {
+        for (name, id) in [
+            ("The first election", "first-election"),
+            ("A cut-off leader cannot commit", "cut-off-leader"),
+            ("A bad network", "lossy"),
+            ("Members come and go", "members"),
+            ("PBFT: two of four lie", "pbft-two-liars"),
+        ] {
+            assert_eq!(by_name(name).map(|built| built.id), Some(id));
+        }
+    }
+}
