@@ -41,3 +41,7 @@ mod text;
 pub mod trace;
 pub mod twins;
 pub mod view;
+
+#[cfg(test)]
+#[path = "../../tests/sweep.rs"]
+mod sweep;

@@ -1,15 +1,10 @@
-//! How much slower is the laboratory in wasm than natively?
+//! Measures the simulator's events a second: natively, and in the npm package under Node and in Chromium.
 //!
-//! The same heavy seeds, checks on and records off: the release build of this
-//! machine, and the package as it ships, under Node and in headless Chromium.
-//! They take turns, so that a busy minute hurts all alike; the medians are
-//! compared. Each also tells its digests, and all must agree. Read next:
-//! `host.rs`, which serves the browser.
-//!
-//! Has it become slower since an older commit? `against` compares the two
-//! natively, on the same seeds.
+//! All three run the same heavy seeds, with checks on and records off, and must give the same digests. They take turns,
+//! so that a busy minute slows all alike. [`against`] compares the native speed with that of an older commit.
 
-use crate::{host, package, place};
+use crate::median::median;
+use crate::{package, place};
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use std::fs;
@@ -22,27 +17,18 @@ const RATIO_MAX: f64 = 1.35;
 /// Scenarios that are run before the clock counts: wasm engines compile twice, and a user's run outlives that.
 const WARM_UP: usize = 20;
 
-type Measure = fn(&Bench) -> Result<Value>;
-
-const PLACES: [(&str, Measure); 3] =
-    [("native", Bench::native), ("wasm, Node", Bench::node), ("wasm, Chromium", Bench::chromium)];
-
-struct Bench {
-    folder: PathBuf,
-    binary: PathBuf,
-}
+const PLACES: [&str; 3] = ["native", "node", "chromium"];
 
 /// Measures `rounds` times over `seeds` heavy seeds, and prints the medians.
-pub fn run(seeds: u64, rounds: usize) -> Result<()> {
-    if seeds == 0 || rounds == 0 {
-        bail!("give at least one seed and one round");
-    }
-    let bench = prepare(seeds)?;
+pub fn run(seeds: u64, rounds: u32) -> Result<()> {
+    let binary = build(&place::root(), &place::target())?;
+    package::build()?;
+    let file = write_scenarios(&binary, seeds)?;
     let mut speeds = [const { Vec::new() }; PLACES.len()];
     let mut first: Option<Value> = None;
     for round in 1..=rounds {
-        for ((name, measure), speeds) in PLACES.iter().zip(&mut speeds) {
-            let seen = measure(&bench).with_context(|| format!("{name}, round {round}"))?;
+        for (name, speeds) in PLACES.iter().zip(&mut speeds) {
+            let seen = if *name == "native" { native(&binary, &file) } else { in_package(name, &file) }?;
             let speed = events_per_second(&seen)?;
             eprintln!("round {round}: {name}: {speed:.0} events/s");
             speeds.push(speed);
@@ -52,11 +38,11 @@ pub fn run(seeds: u64, rounds: usize) -> Result<()> {
             }
         }
     }
-    let events = bench.native()?["events"].clone();
+    let events = native(&binary, &file)?["events"].clone();
     println!("\n{seeds} heavy seeds, {events} events, {rounds} rounds, the same digests everywhere");
     println!("{:<16} {:>12} {:>8} {:>24}", "", "events/s", "time", "slowest to fastest");
     let medians = speeds.each_mut().map(|speeds| median(speeds));
-    for (((name, _), speeds), median) in PLACES.iter().zip(&speeds).zip(medians) {
+    for ((name, speeds), median) in PLACES.iter().zip(&speeds).zip(medians) {
         let (slowest, fastest) = (speeds.first().unwrap_or(&median), speeds.last().unwrap_or(&median));
         let ratio = medians[0] / median;
         println!("{name:<16} {median:>12.0} {ratio:>7.2}x {:>24}", format!("{slowest:.0} to {fastest:.0}"));
@@ -71,17 +57,11 @@ pub fn run(seeds: u64, rounds: usize) -> Result<()> {
 /// Runs the heavy seeds of an older commit natively, by that commit and by this tree in turn, and prints the medians.
 ///
 /// The older commit is built in target/against. Its seeds are taken since newer ones may ask for what it does not know.
-pub fn against(commit: &str, seeds: u64, rounds: usize) -> Result<()> {
-    if seeds == 0 || rounds == 0 {
-        bail!("give at least one seed and one round");
-    }
+pub fn against(commit: &str, seeds: u64, rounds: u32) -> Result<()> {
     let root = place::root();
     let (commit, source) = check_out(commit)?;
     let binaries = [build(&source, &source.join("target"))?, build(&root, &place::target())?];
-    let scenarios: Value =
-        serde_json::from_slice(&place::output(Command::new(&binaries[0]).args(["write", &seeds.to_string()]))?)?;
-    let file = source.join("target/scenarios.json");
-    fs::write(&file, json!({ "scenarios": scenarios }).to_string())?;
+    let file = write_scenarios(&binaries[0], seeds)?;
     let mut speeds = [const { Vec::new() }; 2];
     for _ in 0..rounds {
         for (binary, speeds) in binaries.iter().zip(&mut speeds) {
@@ -124,39 +104,17 @@ fn native(binary: &Path, scenarios: &Path) -> Result<Value> {
     seen(Command::new(binary).args(["run", &WARM_UP.to_string()]).arg(scenarios))
 }
 
-fn prepare(seeds: u64) -> Result<Bench> {
-    let binary = build(&place::root(), &place::target())?;
-    package::build()?;
-    let folder = place::root().join("target/bench-events");
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fs::create_dir_all(folder.join("package"))?;
-    package::copy_files(&package::folder(), &folder.join("package"))?;
-    package::copy_files(&package::sources().join("bench"), &folder)?;
-    let written = place::output(Command::new(&binary).args(["write", &seeds.to_string()]))?;
-    let scenarios: Value = serde_json::from_slice(&written)?;
-    fs::write(folder.join("scenarios.json"), json!({ "scenarios": scenarios, "warmUp": WARM_UP }).to_string())?;
-    Ok(Bench { folder, binary })
+/// Runs the scenarios of a file in the package, under Node or in Chromium.
+fn in_package(place: &str, scenarios: &Path) -> Result<Value> {
+    seen(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(place).arg(scenarios))
 }
 
-impl Bench {
-    fn native(&self) -> Result<Value> {
-        native(&self.binary, &self.folder.join("scenarios.json"))
-    }
-
-    fn node(&self) -> Result<Value> {
-        seen(Command::new("node").arg(self.folder.join("node.mjs")))
-    }
-
-    fn chromium(&self) -> Result<Value> {
-        let answer = host::browse(Path::new(&self.folder), "browser.html")?;
-        let outcome: Value = serde_json::from_slice(&answer)?;
-        match outcome["error"].as_str() {
-            Some(error) => bail!("{error}"),
-            None => Ok(outcome),
-        }
-    }
+/// Writes the scenarios of the first heavy seeds, as this program draws them. Returns their file.
+fn write_scenarios(binary: &Path, seeds: u64) -> Result<PathBuf> {
+    let scenarios = seen(Command::new(binary).args(["write", &seeds.to_string()]))?;
+    let file = place::target().join("bench-events.json");
+    fs::write(&file, json!({ "scenarios": scenarios, "warmUp": WARM_UP }).to_string())?;
+    Ok(file)
 }
 
 fn seen(command: &mut Command) -> Result<Value> {
@@ -166,21 +124,4 @@ fn seen(command: &mut Command) -> Result<Value> {
 fn events_per_second(seen: &Value) -> Result<f64> {
     let number = |name: &str| seen[name].as_f64().with_context(|| format!("it tells no {name}"));
     Ok(number("events")? / number("seconds")?)
-}
-
-/// Sorts, and takes the middle one, or the lower of the two.
-fn median(speeds: &mut [f64]) -> f64 {
-    speeds.sort_by(f64::total_cmp);
-    speeds.get(speeds.len().saturating_sub(1) / 2).copied().unwrap_or(f64::NAN)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_median_is_not_moved_by_one_slow_round() {
-        assert!((median(&mut [3.0, 1.0, 2.0]) - 2.0).abs() < f64::EPSILON);
-        assert!((median(&mut [9.0, 0.1, 9.0, 8.0, 9.0]) - 9.0).abs() < f64::EPSILON);
-    }
 }

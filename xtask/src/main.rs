@@ -11,10 +11,11 @@ mod circles;
 mod element;
 mod events;
 mod gate;
-mod host;
 mod house;
 mod licences;
 mod load;
+#[path = "../../tests/bench/src/median.rs"]
+mod median;
 mod native;
 mod package;
 mod page;
@@ -56,11 +57,11 @@ enum Task {
     /// Measure simulated events per second: native, and the npm package under Node and in Chromium
     BenchEvents {
         /// How many heavy seeds
-        #[arg(long, default_value_t = 200)]
+        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
         /// How often each takes its turn
-        #[arg(long, default_value_t = 5)]
-        rounds: usize,
+        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+        rounds: u32,
         /// Compare with this older commit instead: both natively, on the older one's seeds
         #[arg(long, value_name = "COMMIT")]
         against: Option<String>,
@@ -68,7 +69,7 @@ enum Task {
     /// Measure the page's load times on a slow connection and processor, beside an older commit
     BenchLoad {
         /// The older commit
-        #[arg(long, value_name = "COMMIT", default_value = "5c3a1f6")]
+        #[arg(long, value_name = "COMMIT")]
         against: String,
         /// How often each page is visited
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
@@ -83,8 +84,8 @@ enum Task {
     /// Measure what a commit takes in wasm (Node), relative to native
     BenchPeersWasm {
         /// How often each takes its turn
-        #[arg(long, default_value_t = 5)]
-        rounds: usize,
+        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+        rounds: u32,
     },
     /// Measure native nodes beside etcd 3.4 and 3.5 on this disk; `-- --help` lists the options
     BenchNode {

@@ -1,17 +1,16 @@
 //! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `bench-logs` and `etcd-causes`.
 //!
-//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/` and
-//! `tests/bench/logs/`.
+//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/`.
 
 use crate::place;
 use anyhow::Result;
 use std::ffi::OsString;
 use std::process::Command;
 
-/// Runs a benchmark program of `tests/`.
+/// Runs a benchmark program of `tests/bench/`.
 pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
-    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-tests", "--bin", program]);
-    command.args(["--no-default-features", "--features", "bench", "--"]).env("CARGO_TARGET_DIR", place::target());
+    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
+    command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", place::target());
     run(command, arguments)
 }
 

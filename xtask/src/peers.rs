@@ -5,6 +5,7 @@
 //! medians are compared. One of the peers needs `protoc` to be compiled; another
 //! brings it along. Read next: `tests/bench/src/lib.rs` for the loop.
 
+use crate::median::median;
 use crate::{place, tools};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
@@ -41,10 +42,7 @@ pub fn native(arguments: &[OsString]) -> Result<()> {
 }
 
 /// Measures `rounds` times natively and in Node, and prints the medians.
-pub fn wasm(rounds: usize) -> Result<()> {
-    if rounds == 0 {
-        bail!("give at least one round");
-    }
+pub fn wasm(rounds: u32) -> Result<()> {
     let program = build_program()?;
     let script = build_module()?;
     println!("{:<14} {:>5} {:>12} {:>12} {:>8}", "", "batch", "native, M/s", "wasm, M/s", "time");
@@ -108,7 +106,8 @@ fn build_program() -> Result<PathBuf> {
 /// The wasm module and what runs it, in a folder of their own; returns the script.
 fn build_module() -> Result<PathBuf> {
     let profile = "wasm-bench";
-    let arguments = ["build", "--locked", "-p", "quorumscope-bench", "--lib", "--features", "sailing"];
+    let arguments =
+        ["build", "--locked", "-p", "quorumscope-bench", "--lib", "--no-default-features", "--features", "sailing"];
     let mut command = with_protoc(&arguments)?;
     place::run(command.args(["--target", WASM, "--profile", profile]))?;
     let module = place::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
@@ -145,10 +144,4 @@ fn bundled_protoc() -> Result<PathBuf> {
         (system, processor) => bail!("install protoc and put it in PATH: none comes along for {system} on {processor}"),
     };
     Ok(folder.join("bin").join(name))
-}
-
-/// Sorts, and takes the middle one.
-fn median(speeds: &mut [f64]) -> f64 {
-    speeds.sort_by(f64::total_cmp);
-    speeds.get(speeds.len() / 2).copied().unwrap_or(f64::NAN)
 }

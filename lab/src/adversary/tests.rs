@@ -13,6 +13,7 @@ use crate::keys::{Keys, Scheme};
 use crate::scenario::profile::{Liars, Plan as Faults, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
+use crate::sweep;
 use crate::view::View;
 
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
@@ -26,7 +27,7 @@ fn drawn(protocol: ProtocolName, liars: Liars, seed: u64) -> Scenario {
 fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
-        for seed in 0..60 {
+        for seed in sweep::seeds(0..60) {
             let outcome = explore(&drawn(protocol, Liars::UpToFaulty, seed)).expect("it can run");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
@@ -36,7 +37,7 @@ fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
         // What few draws lead to, is looked for by itself.
-        for trick in Trick::of(protocol).filter(|trick| !is_done(*trick, &coverage)) {
+        for trick in Trick::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
             let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("it can run");
@@ -61,7 +62,7 @@ fn with_one_liar_more_that_is_a_twin_honest_nodes_do_not_agree() {
 #[test]
 fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_what_is() {
     for protocol in PROTOCOLS {
-        for seed in 0..4 {
+        for seed in sweep::seeds(0..4) {
             let scenario = drawn(protocol, Liars::UpToFaulty, seed);
             let unrecorded = explore(&scenario).expect("it can run").digest;
             let mut run = Run::new(&scenario).expect("it can run");

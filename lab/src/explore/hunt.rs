@@ -106,6 +106,7 @@ mod tests {
     use crate::check::property;
     use crate::explore::explore;
     use crate::scenario::profile::{SHORTEST_RUN, generate};
+    use crate::sweep;
 
     /// What it finds for a safety rule is no lack of progress: it may switch off what that rests on, such as the
     /// pre-vote that keeps nodes from disturbing after they were removed.
@@ -113,7 +114,7 @@ mod tests {
     fn every_hunt_can_run_and_finds_nothing_while_its_rule_is_on() {
         for rule in ProtocolName::switchable() {
             let plan = plan(rule);
-            for seed in 0..10 {
+            for seed in sweep::seeds(0..10) {
                 let protocol = ProtocolName::of_rule(rule);
                 let nodes = if protocol.signs() { 4 } else { 5 };
                 let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);

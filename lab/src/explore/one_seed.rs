@@ -124,6 +124,7 @@ mod tests {
     use super::*;
     use crate::protocols::ProtocolName;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+    use crate::sweep;
     use quorumscope_core::protocols::raft::Rule;
 
     fn outcome(profile: Profile, seed: u64, off: &[Rule]) -> Outcome {
@@ -141,14 +142,14 @@ mod tests {
             for profile in [Profile::None, Profile::Light, Profile::Heavy] {
                 let run = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
-                for seed in 0..20 {
+                for seed in sweep::seeds(0..20) {
                     let outcome = of(protocol, nodes, profile, seed, &[]);
                     assert!(!outcome.failed() && !outcome.undecided, "{run} seed {seed}: {:?}", outcome.violations);
                     coverage.add(&outcome.coverage);
                 }
                 for name in profile.must_cover(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0), "{run}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run}: {name}");
                 }
             }
         }
@@ -158,7 +159,7 @@ mod tests {
     fn reads_that_all_overlap_are_decided_with_every_seed() {
         let text = include_str!("../../../tests/scenarios/overlapping-reads.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
-        for seed in 0..40 {
+        for seed in sweep::seeds(0..40) {
             let outcome = explore(&Scenario { seed, ..scenario.clone() }).expect("it can run");
             assert!(!outcome.failed() && !outcome.undecided, "seed {seed}: {:?}", outcome.violations);
         }

@@ -14,6 +14,7 @@ use quorumscope_core::rules::Rule;
 
 use super::*;
 use crate::check::linearizable;
+use crate::sweep;
 
 fn setup(seed: u64) -> Setup {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
@@ -113,7 +114,7 @@ fn faulty(simulation: &mut Simulation, seed: u64, until: Time, mut look: impl Fn
 #[test]
 fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
     let mut coverage = Coverage::default();
-    for seed in 0..80 {
+    for seed in sweep::seeds(0..80) {
         let mut view = View::default();
         let mut simulation = simulation(seed);
         faulty(&mut simulation, seed, Time(20_000_000), |simulation| {
@@ -129,7 +130,7 @@ fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
     }
     let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
     let least = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(least.iter().all(|count| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_whole() || least.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
 fn difference(fold: &View, world: &View) -> String {
@@ -311,7 +312,7 @@ fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
 #[test]
 fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
     let mut coverage = Coverage::default();
-    for seed in 0..30 {
+    for seed in sweep::seeds(0..30) {
         let mut simulation = simulation(seed);
         simulation.set_recording(false);
         faulty(&mut simulation, seed, Time(20_000_000), |_| {});
@@ -320,7 +321,7 @@ fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
         coverage.add(simulation.coverage());
     }
-    assert!(coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
+    assert!(!sweep::is_whole() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
 }
 
 #[test]

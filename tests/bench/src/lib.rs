@@ -47,16 +47,30 @@
 //!
 //! Read next: `ours`, then a peer, then the program, which prints the tables.
 
+mod median;
+#[cfg(feature = "peers")]
 mod omni;
 mod ours;
+#[cfg(feature = "peers")]
 mod raft_io;
+#[cfg(feature = "peers")]
 mod raft_rs;
 #[cfg(feature = "sailing")]
 mod sailing;
-#[cfg(not(target_arch = "wasm32"))]
+#[cfg(all(feature = "peers", not(target_arch = "wasm32")))]
 mod tasks;
 #[cfg(target_arch = "wasm32")]
 mod wasm;
+
+pub use median::median;
+
+/// The processor time of this thread. Wall time would include other load on the machine.
+#[cfg(not(target_arch = "wasm32"))]
+#[must_use]
+pub fn computed() -> std::time::Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    time.try_into().expect("processor time is not negative")
+}
 
 /// What a cluster of a contender looks like.
 #[derive(Clone, Copy, Debug)]
@@ -100,12 +114,15 @@ pub struct Contender {
 /// All contenders, ours first.
 pub const CONTENDERS: &[Contender] = &[
     Contender { name: "quorumscope", elected: ours::elected, shorter: 1, min_nodes: 1 },
+    #[cfg(feature = "peers")]
     Contender { name: "raft 0.7", elected: raft_rs::elected, shorter: 1, min_nodes: 1 },
+    #[cfg(feature = "peers")]
     Contender { name: "raft-io 1.0", elected: raft_io::elected, shorter: 1, min_nodes: 1 },
+    #[cfg(feature = "peers")]
     Contender { name: "omnipaxos 0.2", elected: omni::elected, shorter: 1, min_nodes: 2 },
     #[cfg(feature = "sailing")]
     Contender { name: "sailing 0.0", elected: sailing::elected, shorter: 1, min_nodes: 1 },
-    #[cfg(not(target_arch = "wasm32"))]
+    #[cfg(all(feature = "peers", not(target_arch = "wasm32")))]
     Contender { name: "openraft 0.9", elected: tasks::elected, shorter: 10, min_nodes: 1 },
 ];
 

@@ -17,6 +17,8 @@ use quorumscope_lab::scenario::{
     Change, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
 };
 
+use crate::sweep;
+
 fn teaching(name: &str) -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios").join(format!("{name}.toml"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -288,7 +290,9 @@ fn each_profile_elects_one_leader_and_commits_over_its_own_links() {
         raft::Profile::Wan => (50, 150),
         raft::Profile::Throughput => (1, 5),
     };
-    for (profile, seed) in raft::Profile::ALL.into_iter().flat_map(|profile| (0..50).map(move |seed| (profile, seed))) {
+    for (profile, seed) in
+        raft::Profile::ALL.into_iter().flat_map(|profile| sweep::seeds(0..50).map(move |seed| (profile, seed)))
+    {
         let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
         scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::of(profile);
         let (shortest, longest) = links(profile);
@@ -347,7 +351,7 @@ fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
 /// (or that nobody hears) never disturbs a healthy leader, neither while the link is cut nor when it is mended.
 #[test]
 fn a_node_behind_a_link_that_works_in_one_direction_never_disturbs_a_healthy_leader() {
-    for seed in 0..300 {
+    for seed in sweep::seeds(0..300) {
         let (scenario, cut) = with_one_way_cut(seed);
         assert!(keeps_its_leader(&scenario, cut), "seed {seed}");
     }

@@ -25,8 +25,9 @@ fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event_of_heavy_see
         let mut coverage = even.coverage;
         coverage.add(&odd.coverage);
         println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
-        // So few seeds as are folded of the others cannot meet everything.
-        let must = if sweep.folded < 100 { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
+        // A few seeds cannot meet every fault.
+        let few = sweep.folded < 100 || !crate::sweep::is_whole();
+        let must = if few { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
         let untouched: Vec<_> = coverage.iter().filter(|(name, count)| must.contains(name) && *count == 0).collect();
         assert_eq!(untouched, [], "faults that never happened were not tested");
     }
@@ -40,7 +41,7 @@ struct Seen {
 
 fn compare_all(sweep: &Sweep, first: u64) -> Seen {
     let mut seen = Seen::default();
-    for seed in (first..sweep.folded).step_by(2) {
+    for seed in crate::sweep::seeds(0..sweep.folded).filter(|seed| seed % 2 == first) {
         let mut run = sweep.run(seed, Scheme::Cheap);
         let mut view = View::default();
         loop {

@@ -8,13 +8,15 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::Frame;
 
+use crate::sweep;
+
 fn bytes(rng: &mut Rng, most: u64) -> Vec<u8> {
     (0..rng.below(most)).map(|_| rng.bits() as u8).collect()
 }
 
 #[test]
 fn random_bytes_decode_to_what_encodes_again_or_to_an_error() {
-    for seed in 0..100_000 {
+    for seed in sweep::seeds(0..100_000) {
         let mut rng = Rng::new(seed, 11);
         let mut bytes = bytes(&mut rng, 64);
         if let Some(first) = bytes.first_mut().filter(|_| rng.below(2) == 0) {
@@ -31,10 +33,11 @@ fn random_bytes_decode_to_what_encodes_again_or_to_an_error() {
 #[test]
 fn random_inputs_neither_panic_nor_grow_a_node_without_bound() {
     let (mut inputs, mut halted) = (0, 0);
-    for seed in 0..20_000 {
+    for seed in sweep::seeds(0..20_000) {
         let (steps, stopped) = entry_points::step(&bytes(&mut Rng::new(seed, 12), 4_096));
         inputs += u64::from(steps);
         halted += u64::from(stopped);
     }
-    assert!(inputs > 500_000 && halted < 19_000, "{inputs} inputs, {halted} of 20000 nodes halted");
+    let covered = inputs > 500_000 && halted < 19_000;
+    assert!(covered || !sweep::is_whole(), "{inputs} inputs, {halted} of 20000 nodes halted");
 }

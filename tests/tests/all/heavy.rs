@@ -35,9 +35,10 @@ impl Sweep {
         Run::new(&scenario).expect("generated scenarios can run")
     }
 
-    /// The runs that golden files name: the seed, and how nodes sign.
+    /// The runs that golden files name: the seed, and how nodes sign. The quick tier takes the first 8 seeds.
     pub fn named(&self) -> impl Iterator<Item = (u64, Scheme)> {
-        let cheap = (0..self.seeds).map(|seed| (seed, Scheme::Cheap));
+        let seeds = if crate::sweep::is_whole() { self.seeds } else { 8 };
+        let cheap = (0..seeds).map(|seed| (seed, Scheme::Cheap));
         cheap.chain((0..self.real).map(|seed| (seed, Scheme::Real)))
     }
 }

@@ -11,4 +11,6 @@ mod native;
 mod parity;
 mod readme;
 mod snapshot;
+#[path = "../../sweep.rs"]
+mod sweep;
 mod witness;

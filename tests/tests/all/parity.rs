@@ -1,15 +1,16 @@
-//! Is a run the same wherever and however it is run?
+//! Checks that a run is the same natively, under Node and in Chromium.
 //!
-//! The digests of heavy seeds stand in `golden/digests-<protocol>.txt`. Native
-//! runs and the shipped wasm package must both give them. A change of
-//! behaviour changes them: look at what it does, then write them anew with
-//! `BLESS=1 cargo test -p quorumscope-tests parity`.
+//! `golden/digests-<protocol>.txt` holds the digests of heavy seeds. A change of behaviour changes them. Look at what
+//! the change does, then write them anew with `BLESS=1 cargo test -p quorumscope-tests parity`.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::{Value, json};
+
 use crate::heavy::{SWEEPS, Sweep};
+use crate::sweep;
 
 fn golden(sweep: &Sweep) -> PathBuf {
     let name = format!("golden/digests-{}.txt", sweep.protocol.name());
@@ -37,13 +38,13 @@ fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
     for sweep in &SWEEPS {
         let unrecorded = digests(sweep, false);
         assert_eq!(unrecorded, digests(sweep, true), "recording must not change a run");
-        if std::env::var_os("BLESS").is_some() {
+        if sweep::is_whole() && std::env::var_os("BLESS").is_some() {
             std::fs::write(golden(sweep), &unrecorded).expect("the folder of golden files can be written to");
         }
         let kept = std::fs::read_to_string(golden(sweep)).expect("the golden file is there");
-        let changed: Vec<_> = kept.lines().zip(unrecorded.lines()).filter(|(kept, now)| kept != now).collect();
+        let changed: Vec<_> = unrecorded.lines().filter(|line| kept.lines().all(|kept| kept != *line)).collect();
         assert!(
-            changed.is_empty() && kept.len() == unrecorded.len(),
+            changed.is_empty() && (!sweep::is_whole() || kept == unrecorded),
             "{} digests changed, first {:?}; if that is meant: BLESS=1 cargo test -p quorumscope-tests parity",
             changed.len(),
             changed.first(),
@@ -51,39 +52,35 @@ fn heavy_runs_have_their_digests_in_two_runs_recorded_or_not() {
     }
 }
 
-/// Prints digest and events of each scenario in a JSON file.
-const REPLAY: &str = r#"
-    import { readFileSync } from "node:fs";
-    import init, { Simulation } from "./index.js";
-    await init();
-    for (const scenario of JSON.parse(readFileSync(process.argv[1]))) {
-        const sim = new Simulation({ scenario, records: false });
-        sim.runUntil(3_600_000);
-        console.log(`${sim.digest()} ${sim.events()}`);
-        sim.free();
+/// Replays all golden runs in the built package.
+fn replay_in_package(place: &str) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    assert!(root.join("target/package").is_dir(), "build the package first: cargo xtask package");
+    let scenarios = SWEEPS.iter().flat_map(|sweep| sweep.named().map(|(seed, signer)| sweep.run(seed, signer)));
+    let scenarios: Vec<_> = scenarios.map(|run| run.scenario().to_toml()).collect();
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("golden-{place}.json"));
+    std::fs::write(&file, json!({ "scenarios": scenarios }).to_string()).unwrap();
+
+    let script = root.join("wasm/package/bench/replay.mjs");
+    let output = Command::new("node").arg(script).arg(place).arg(file).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let seen: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let mut runs = seen["runs"].as_array().unwrap().iter();
+    for sweep in &SWEEPS {
+        for kept in std::fs::read_to_string(golden(sweep)).unwrap().lines().skip(1) {
+            let run = runs.next().expect("each golden run is replayed");
+            let seen = format!(" {} {}", run["digest"].as_str().unwrap(), run["events"]);
+            assert!(kept.ends_with(&seen), "{}: `{kept}` gave{seen}", sweep.protocol.name());
+        }
     }
-"#;
+}
 
 #[test]
 fn the_shipped_package_gives_the_golden_digests() {
-    let package = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../target/package");
-    assert!(package.is_dir(), "build the package first: cargo xtask package");
-    let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden-scenarios.json");
-    for sweep in &SWEEPS {
-        let scenarios: Vec<_> =
-            sweep.named().map(|(seed, signer)| sweep.run(seed, signer).scenario().to_toml()).collect();
-        std::fs::write(&file, serde_json::to_vec(&scenarios).unwrap()).unwrap();
-        let mut node = Command::new("node");
-        let output =
-            node.args(["--input-type=module", "--eval", REPLAY]).arg(&file).current_dir(&package).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let kept = std::fs::read_to_string(golden(sweep)).unwrap();
-        let kept: Vec<_> = kept.lines().skip(1).filter_map(|line| line.splitn(3, ' ').last()).collect();
-        assert_eq!(
-            String::from_utf8_lossy(&output.stdout).lines().collect::<Vec<_>>(),
-            kept,
-            "{}",
-            sweep.protocol.name()
-        );
-    }
+    replay_in_package("node");
+}
+
+#[test]
+fn the_shipped_package_gives_the_golden_digests_in_chromium() {
+    replay_in_package("chromium");
 }

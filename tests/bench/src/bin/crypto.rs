@@ -6,15 +6,14 @@
 //! verifying the same claims one by one. The cheap scheme is the one that the laboratory uses for explorations.
 
 use std::hint::black_box;
-use std::time::Duration;
 
+use quorumscope_bench::{computed, median};
 use quorumscope_core::crypto::{
     BATCH_FROM, Claim, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signer, Statement, Verified,
     Verifier,
 };
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
-use rustix::time::{ClockId, clock_gettime};
 
 const SAMPLES: usize = 31;
 /// Operations in a sample, about: batches are not cut.
@@ -26,28 +25,22 @@ fn statement(number: u64) -> Statement {
     Statement::new(&domain, 1).number(number).number(7).hash(&Hash256::of(&number.to_le_bytes()))
 }
 
-fn computed() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
-}
-
-/// The median of what one of `each` operations in a call takes.
-fn median(each: usize, mut call: impl FnMut()) -> f64 {
+/// The median time of one of the `each` operations in a call.
+fn nanoseconds(each: usize, mut call: impl FnMut()) -> f64 {
     let calls = (OPERATIONS / each).max(1);
-    let mut times: Vec<Duration> = Vec::with_capacity(SAMPLES);
+    let mut times = Vec::with_capacity(SAMPLES);
     for _ in 0..SAMPLES {
         let start = computed();
         for _ in 0..calls {
             call();
         }
-        times.push(computed() - start);
+        times.push((computed() - start).as_nanos() as f64);
     }
-    times.sort_unstable();
-    times[SAMPLES / 2].as_nanos() as f64 / (calls * each) as f64
+    median(&mut times) / (calls * each) as f64
 }
 
 fn measure(name: &str, each: usize, call: impl FnMut()) {
-    println!("{name:<40} {:>10.0}", median(each, call));
+    println!("{name:<40} {:>10.0}", nanoseconds(each, call));
 }
 
 fn main() {
@@ -81,9 +74,9 @@ fn main() {
     measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
     println!("batches from {BATCH_FROM} on; a claim of a batch, and one by one");
     for count in [2, 3, 4, 6, 8, 16, 64, 256] {
-        let together = median(count, || ring.verify(black_box(&claims[..count])).expect("they hold"));
-        let singly = median(count, || alone(&claims[..count]));
-        let of_one = median(count, || ring.verify(black_box(&one_signers[..count])).expect("they hold"));
+        let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("they hold"));
+        let singly = nanoseconds(count, || alone(&claims[..count]));
+        let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("they hold"));
         println!("{:<40} {together:>10.0} {singly:>10.0}   of one signer {of_one:>6.0}", format!("  {count}"));
     }
     let mut memory = Verified::new(claims.len());

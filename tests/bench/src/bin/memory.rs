@@ -6,7 +6,7 @@
 //! crate keeps a log of its own and lends no entries to the store, the store's
 //! copy counts as well.
 //!
-//! `cargo run --release -p quorumscope-bench --bin memory`
+//! `cargo run --release -p quorumscope-bench --features peers --bin memory`
 
 use std::alloc::System;
 

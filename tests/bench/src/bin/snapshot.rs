@@ -8,10 +8,10 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorumscope_bench::computed;
 use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Wall};
-use rustix::time::{ClockId, clock_gettime};
 
 /// Keys in the store.
 const ENTRIES: u64 = 10_000;
@@ -33,11 +33,6 @@ fn filled(payloads: &[Bytes]) -> Sessions<KeyValue> {
         sessions.apply(LogIndex(number), Wall(0), ClientId(1), RequestNumber(number), payload);
     }
     sessions
-}
-
-fn computed() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
 /// Prints what one of the `parts` of a step takes.

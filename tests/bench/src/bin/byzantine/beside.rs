@@ -4,6 +4,7 @@
 //! nothing and trust the leader. Replacing signatures with tags leaves the cost of messages, hashes and bookkeeping.
 //! Samples alternate, so a slow minute affects all contenders equally.
 
+use quorumscope_bench::median;
 use quorumscope_core::protocols::raft::{AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::replica::epoch::Epochs;
@@ -52,18 +53,12 @@ fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
     let one_of_each = || CONTENDERS.map(|contender| contender(batch, signing, commands));
     let all: Vec<[f64; CONTENDERS.len()]> = (0..samples).map(|_| one_of_each()).collect();
     let [raft, hybrid, pbft, hotstuff] =
-        [0, 1, 2, 3].map(|which: usize| median(all.iter().map(|sample| sample[which])));
+        [0, 1, 2, 3].map(|which: usize| median(&mut Vec::from_iter(all.iter().map(|sample| sample[which]))));
     println!(
         "| {batch} | {} | {raft:.0} | {hybrid:.0} | {pbft:.0} | {hotstuff:.0} | {:.2} |",
         signing.words,
         hybrid / pbft
     );
-}
-
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut sorted: Vec<f64> = values.collect();
-    sorted.sort_by(f64::total_cmp);
-    sorted[sorted.len() / 2]
 }
 
 /// Commands a second, in the time that the thread has computed.

@@ -14,12 +14,10 @@ use quorumscope_core::crypto::{BATCH_FROM, Claim, Forged, Identity, Signature, S
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};
-use rustix::time::{ClockId, clock_gettime};
 
 /// The time that this thread has computed, in nanoseconds.
 pub fn computed() -> u64 {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    time.tv_sec.unsigned_abs() * 1_000_000_000 + time.tv_nsec.unsigned_abs()
+    quorumscope_bench::computed().as_nanos() as u64
 }
 
 /// Operations of one kind, and what they took together.

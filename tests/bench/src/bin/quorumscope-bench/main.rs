@@ -4,17 +4,14 @@
 //! the loop and each contender's settings. The program `memory` measures memory with a counting allocator.
 //!
 //! `cargo xtask bench-peers [peers|nodes|native --help]`, or without `protoc` and without `sailing`
-//! `cargo run --profile native-bench -p quorumscope-bench`
+//! `cargo run --profile native-bench -p quorumscope-bench --features peers`
 
 mod nodes;
 mod peers;
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Parser, Subcommand};
-use quorumscope_bench::{CONTENDERS, Contender, Race, Setup};
-use rustix::time::{ClockId, clock_gettime};
+use quorumscope_bench::{CONTENDERS, Contender, Race, Setup, computed, median};
 use serde_json::json;
 
 /// Commands between two compactions of a log.
@@ -74,12 +71,6 @@ fn setup(nodes: u32, payload_bytes: usize, batch: usize) -> Setup {
     Setup { nodes, payload_bytes, batch, compact_every: Some(COMPACT_EVERY) }
 }
 
-/// The time that this thread has computed. On the wall, a busy machine would count as a slow contender.
-fn computed() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or(0))
-}
-
 /// One sample: commits per second of computing.
 fn sample(contender: &Contender, setup: &Setup, warm_up: usize, commands: usize) -> Result<f64> {
     ensure!(setup.nodes >= contender.min_nodes, "{} needs at least {} nodes", contender.name, contender.min_nodes);
@@ -92,20 +83,9 @@ fn sample(contender: &Contender, setup: &Setup, warm_up: usize, commands: usize)
     Ok(count as f64 / seconds)
 }
 
-fn median(samples: &mut [f64]) -> f64 {
-    samples.sort_by(f64::total_cmp);
-    samples.get(samples.len() / 2).copied().unwrap_or(f64::NAN)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_median_is_not_moved_by_one_slow_sample() {
-        assert!((median(&mut [3.0, 1.0, 2.0]) - 2.0).abs() < f64::EPSILON);
-        assert!((median(&mut [9.0, 0.1, 9.0, 8.0, 9.0]) - 9.0).abs() < f64::EPSILON);
-    }
 
     #[test]
     fn without_arguments_everybody_runs_with_three_nodes() {

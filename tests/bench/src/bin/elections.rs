@@ -1,6 +1,6 @@
 //! How long is a cluster without a leader, and does a node that hears badly disturb a healthy one?
 //!
-//! `cargo run --release -p quorumscope-tests --example elections -- [RUNS]` prints two lines. Five nodes, links of 5 to
+//! `cargo run --release -p quorumscope-bench --bin elections -- [RUNS]` prints two lines. Five nodes, links of 5 to
 //! 15 ms, default settings, no loss, one seed a run:
 //! * a leader crashes at a drawn instant; counted is the virtual time until another node leads;
 //! * one direction of all links of a follower is cut for five seconds, by turns the one to it and the one from it;

@@ -1,6 +1,6 @@
 //! How soon is each attack noticed, and what comes of it?
 //!
-//! `cargo run --release -p quorumscope-tests --example attacks -- [RUNS]` prints a table for each protocol that bears
+//! `cargo run --release -p quorumscope-bench --bin attacks -- [RUNS]` prints a table for each protocol that bears
 //! liars: four nodes, one of which lies from 2 s on in one way, two clients, links of 1 to 15 ms, one seed a run, 20
 //! virtual seconds. The leader lies. Where a lie needs a change of leader to be told, the second replica tells it, and
 //! the first is down from 3 s to 6 s; in the hybrid such a lie needs a switch, so the leader forges certificates beside,

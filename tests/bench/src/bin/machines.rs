@@ -4,12 +4,13 @@
 //! many commands, decoding and answer included, as a replica applies them. The
 //! states are compared at the end, so that nothing is left out by an optimizer.
 //!
-//! `cargo run --release -p quorumscope-bench --example machines [-- SAMPLES]`
+//! `cargo run --release -p quorumscope-bench --bin machines [-- SAMPLES]`
 
 use std::hint::black_box;
 use std::time::Instant;
 
 use bytes::Bytes;
+use quorumscope_bench::median;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::cluster::{self, Cluster};
 use quorumscope_core::machine::kv::{KeyValue, Operation};
@@ -24,11 +25,6 @@ const COMMANDS: u64 = 100_000;
 
 fn key(number: u64) -> String {
     format!("key-{:05}", number.wrapping_mul(7_919) % ENTRIES)
-}
-
-fn median(mut samples: Vec<f64>) -> f64 {
-    samples.sort_by(f64::total_cmp);
-    samples[samples.len() / 2]
 }
 
 /// Nanoseconds for one command, from a state that `first` makes.
@@ -47,7 +43,7 @@ fn apply<M: StateMachine>(samples: usize, first: &[Bytes], commands: &[Bytes]) -
         black_box(machine.digest());
         nanos
     };
-    median((0..samples).map(one).collect())
+    median(&mut Vec::from_iter((0..samples).map(one)))
 }
 
 /// The same behind a session.
@@ -71,7 +67,7 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
         black_box(sessions.digest());
         nanos
     };
-    median((0..samples).map(one).collect())
+    median(&mut Vec::from_iter((0..samples).map(one)))
 }
 
 /// Milliseconds for a snapshot and for its way back, and its bytes.
@@ -93,7 +89,7 @@ fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
         assert_eq!(restored.digest(), machine.digest());
         bytes = data.len();
     }
-    (median(out), median(back), bytes)
+    (median(&mut out), median(&mut back), bytes)
 }
 
 fn main() {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quorumscope_bench::median;
 use quorumscope_tests::percentile;
 
 use crate::Options;
@@ -54,7 +55,10 @@ impl Sample {
 
     /// The medians, and the failures of all rounds.
     fn of_rounds(rounds: &[Self]) -> Self {
-        let middle = |of: fn(&Self) -> Option<f64>| median(rounds.iter().filter_map(of).collect());
+        let middle = |of: fn(&Self) -> Option<f64>| {
+            let mut values: Vec<_> = rounds.iter().filter_map(of).collect();
+            (!values.is_empty()).then(|| median(&mut values))
+        };
         Self {
             rate: middle(|sample| Some(sample.rate)).unwrap_or_default(),
             p50_ms: middle(|sample| sample.p50_ms),
@@ -82,11 +86,6 @@ fn cell(value: Option<f64>, decimals: usize) -> String {
     value.map_or_else(|| "–".into(), |value| format!("{value:.decimals$}"))
 }
 
-fn median(mut values: Vec<f64>) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
-    percentile(&values, 50)
-}
-
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -107,7 +106,7 @@ pub fn heading(options: &Options) {
     eprintln!("columns: {COLUMNS}");
 }
 
-pub fn speed(samples: &Samples, bare: Vec<f64>) {
+pub fn speed(samples: &Samples, mut bare: Vec<f64>) {
     let medians: BTreeMap<_, _> = samples.iter().map(|(key, rounds)| (*key, Sample::of_rounds(rounds))).collect();
     for (operation, title) in [(Operation::Write, "Writes"), (Operation::Read, "Linearizable reads")] {
         let rows: Vec<_> = samples.iter().filter(|(key, _)| key.0 == operation).collect();
@@ -121,7 +120,7 @@ pub fn speed(samples: &Samples, bare: Vec<f64>) {
         }
     }
     ratios(&medians);
-    let bare = median(bare).unwrap_or_default();
+    let bare = median(&mut bare);
     println!("\nA bare loop appends {VALUE_BYTES} bytes and calls fdatasync {bare:.0} times a second.");
     for ((_, _, system), sample) in medians.iter().filter(|(key, _)| (key.0, key.1) == (Operation::Write, 1)) {
         println!("With one client, {system} reaches {:.2} of that.", sample.rate / bare);

@@ -1,6 +1,6 @@
 //! How many seeds does a hunt need until it finds that a rule is missing?
 //!
-//! `cargo run --release -p quorumscope-tests --example hunts -- [SEEDS] [RULE…]` prints the table of `docs/rules.md`: for each
+//! `cargo run --release -p quorumscope-bench --bin hunts -- [SEEDS] [RULE…]` prints the table of `docs/rules.md`: for each
 //! rule the seeds tried until the first finding, over disjoint ranges of seeds, and their median. The runs are those
 //! of `quorumscope explore --rule-off RULE`.
 

@@ -1,6 +1,6 @@
 //! How long do clients wait when the leader's disk hangs?
 //!
-//! `cargo run --release -p quorumscope-tests --example hung_disks -- [RUNS]` prints a line for 3 nodes and one for 5.
+//! `cargo run --release -p quorumscope-bench --bin hung_disks -- [RUNS]` prints a line for 3 nodes and one for 5.
 //! Links of 5 to 15 ms, default settings, no loss, three clients that write and read through the log, one seed a run. At
 //! a drawn instant the leader's disk stops for ever; counted is the virtual time until a client has the answer to
 //! something that it asked for after that.

@@ -1,6 +1,6 @@
 //! How many events a second does the simulator make natively?
 //!
-//! `cargo run --release -p quorumscope-lab --example speed`
+//! `cargo run --release -p quorumscope-bench --bin speed`
 
 #![expect(
     clippy::disallowed_types,

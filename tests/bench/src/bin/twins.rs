@@ -1,6 +1,6 @@
 //! What do two copies of one node break, with all rules on and with one off?
 //!
-//! `cargo run --release -p quorumscope-tests --example twins -- [SCENARIOS]` prints the table of `docs/rules.md`: for each row how
+//! `cargo run --release -p quorumscope-bench --bin twins -- [SCENARIOS]` prints the table of `docs/rules.md`: for each row how
 //! many scenarios there are within the bounds, how many were carried out, how long that took, and after how many of them
 //! honest nodes did not agree.
 
