@@ -23,16 +23,16 @@ use siphasher::sip128::{Hasher128 as _, SipHasher24};
 pub enum Scheme {
     /// Ed25519.
     Real,
-    /// Tags under secrets that only the world knows.
+    /// SipHash tags under secrets that only the simulator knows.
     #[default]
     Cheap,
 }
 
 impl Scheme {
-    /// All of them.
+    /// All schemes.
     pub const ALL: [Self; 2] = [Self::Real, Self::Cheap];
 
-    /// As it is written.
+    /// The name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -65,7 +65,7 @@ impl Keys {
         }
     }
 
-    /// Knows the keys of these nodes and clients.
+    /// A verifier for these nodes and clients.
     #[must_use]
     pub fn verifier(
         &self,
@@ -78,8 +78,8 @@ impl Keys {
             Scheme::Real => {
                 let mut ring = Ed25519Ring::default();
                 for identity in identities {
-                    // The secret of an identity is one hash of it, and a clamped scalar is a multiple of 8 below 8 times
-                    // the order of the group: its key is the one of this identity, canonical and of large order.
+                    // The secret is a hash of the identity, and a clamped scalar is a multiple of 8 below 8 times the
+                    // group order. So the key is unique to this identity, canonical and of large order.
                     ring.register(identity, self.real(identity).public_key()).expect("a key made from a hash");
                 }
                 Arc::new(ring)
@@ -109,13 +109,13 @@ impl Keys {
 }
 
 impl fmt::Debug for Keys {
-    /// Without the seed.
+    /// Omits the seed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Keys({:?})", self.scheme)
     }
 }
 
-/// What an identity's tags are made with.
+/// The SipHash key of one identity.
 #[derive(Clone, Copy)]
 struct Secret([u8; 16]);
 

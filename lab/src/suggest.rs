@@ -10,7 +10,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .into_iter()
         .map(|name| {
             let lower = name.to_lowercase();
-            // Half a name that is right says more than as many letters that happen to agree.
+            // A matching prefix ranks above a short edit distance.
             let distance = strsim::damerau_levenshtein(&word, &lower);
             // A letter is left out more often than added.
             (!lower.starts_with(&word), distance, Reverse(name.len()), name)
@@ -20,7 +20,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .map(|(.., name)| name)
 }
 
-/// "unknown …; did you mean …?", or the list of what there is.
+/// "unknown …; did you mean …?", or the list of known names.
 #[must_use]
 pub fn unknown<'a>(what: &str, word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
     match nearest(word, known.clone()) {

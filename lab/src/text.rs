@@ -10,13 +10,13 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Span, Term, Wall};
 
-/// A value that can fill a place of a template.
+/// A value that can fill a placeholder of a template.
 pub(crate) trait Value {
     /// The value as it reads in a sentence.
     fn text(&self) -> String;
 }
 
-/// Values by the names of their places.
+/// Values by placeholder name.
 pub(crate) type Values<'a> = &'a [(&'static str, &'a dyn Value)];
 
 /// Builds [`Values`]: `values![node, index = entry.index]`.
@@ -91,7 +91,7 @@ impl Value for Membership {
     }
 }
 
-/// Puts values into the places of a template. A place without a value stays open.
+/// Fills the placeholders of a template. One without a value stays as it is.
 pub(crate) fn fill(template: &str, values: Values<'_>) -> String {
     substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.text()))
 }
@@ -152,7 +152,7 @@ pub(crate) fn entries(first: LogIndex, last: LogIndex) -> String {
     if first == last { format!("entry {first}") } else { format!("entries {first}–{last}") }
 }
 
-/// `n1, n2, n4`; `nobody` where the list is empty.
+/// `n1, n2, n4`; `nobody` if the list is empty.
 pub(crate) fn list(nodes: &[NodeId]) -> String {
     if nodes.is_empty() {
         return "nobody".into();
@@ -171,7 +171,7 @@ pub(crate) fn members(members: &Membership) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-/// What an operator asks for: `ask n1 to add n4, promote n3, remove n2`.
+/// An operator's request: `n1 is asked to change the members: add n4, remove n2`.
 pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));

@@ -25,13 +25,13 @@ pub struct View {
     pub at: Time,
     /// The last folded record.
     pub last: Option<RecordId>,
-    /// `raft`.
+    /// The protocol's name.
     pub protocol: String,
-    /// Scenario or cluster.
+    /// The name of the scenario or cluster.
     pub name: String,
     /// The initial voters, or the current ones if voters change by epochs; empty if the records do not say.
     pub voters: Vec<NodeId>,
-    /// The newest epoch that an honest node has begun, where voters change by epochs.
+    /// The newest epoch that an honest node has begun, if the protocol has epochs.
     pub epoch: u64,
     /// The nodes.
     pub nodes: LiteMap<NodeId, NodeView>,
@@ -43,7 +43,7 @@ pub struct View {
     pub cut: BTreeSet<(Endpoint, Endpoint)>,
     /// The nodes that the cluster has convicted, as reported by the first honest node to apply each conviction.
     pub convicted: LiteMap<NodeId, ConvictedView>,
-    /// What the oracle counts as committed: index to term.
+    /// The oracle's commits: index to term.
     pub decided: LiteMap<LogIndex, Term>,
     /// Properties that were broken so far.
     pub violations: Vec<Violation>,
@@ -60,7 +60,7 @@ pub struct ConvictedView {
     pub conviction: Conviction,
     /// When a node applied it first.
     pub at: Time,
-    /// Which.
+    /// The first node to apply it.
     pub by: NodeId,
 }
 
@@ -89,7 +89,7 @@ pub struct NodeView {
     pub lies: bool,
     /// How often it has started.
     pub incarnation: Incarnation,
-    /// Whether its disk is new: never formatted, or put in the place of one that was lost.
+    /// Whether its disk is new: never formatted, or the replacement of a lost one.
     pub new_disk: bool,
     /// Its clock: reading `mono` at global time `at`, and its rate in parts per million.
     pub clock: ClockView,
@@ -115,7 +115,7 @@ pub struct NodeView {
     pub durable: LogIndex,
     /// Writes that began and are not durable.
     pub writing: VecDeque<Write<AnyHard>>,
-    /// Since when nothing of that has become durable; `None` where nothing is being written.
+    /// The time since which no pending write has completed; `None` if none is pending.
     pub writing_since: Option<Time>,
     /// Messages that wait for a write, by the record that sent them.
     pub waiting: LiteMap<RecordId, WaitingMessage>,
@@ -124,19 +124,19 @@ pub struct NodeView {
 }
 
 impl NodeView {
-    /// The entry at `index` of its log; `None` where it was compacted away, and beyond the end.
+    /// The entry at `index` of its log; `None` if it was compacted or is beyond the end.
     #[must_use]
     pub fn entry(&self, index: LogIndex) -> Option<&Arc<Entry>> {
         let position = index.0.checked_sub(self.base.index.0)?.checked_sub(1)?;
         self.log.get(usize::try_from(position).ok()?)
     }
 
-    /// The links that led it to its epoch, in order; none where voters do not change by epochs.
+    /// The proofs that led to its epoch, in order; empty if the protocol has no epochs.
     pub(crate) fn links(&self) -> &[Arc<EpochProof>] {
         self.hard.as_ref().and_then(AnyHard::epoch).map_or(&[], |epoch| &epoch.proofs)
     }
 
-    /// The epoch that it is in; while it is down, the one that it comes back in.
+    /// Its epoch; while it is down, the one that it will restart in.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.links().len() as u64
@@ -172,32 +172,32 @@ pub struct ClockView {
 /// A message that its sender holds back until a write is durable.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WaitingMessage {
-    /// To whom.
+    /// The receiver.
     pub to: NodeId,
-    /// What.
+    /// The message.
     pub message: AnyMessage,
-    /// For which write.
+    /// The write that it waits for.
     pub after: Option<Ticket>,
 }
 
 /// A message on its way.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MessageView {
-    /// From.
+    /// The sender.
     pub from: Endpoint,
-    /// To.
+    /// The receiver.
     pub to: Endpoint,
-    /// What.
+    /// The payload.
     pub content: Content,
     /// When it left.
     pub departed: Time,
-    /// When it arrives, where that is known.
+    /// The arrival time, if known.
     pub arrives: Option<Time>,
     /// Whether it was stopped by hand.
     pub held: bool,
 }
 
-/// What a message on its way carries.
+/// The payload of a message in flight.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Content {
     /// Between nodes.
@@ -206,14 +206,14 @@ pub enum Content {
     Request {
         /// The client's number.
         number: RequestNumber,
-        /// As people read it.
+        /// The operation as text.
         operation: String,
     },
     /// To a client.
     Answer {
         /// The client's number.
         number: RequestNumber,
-        /// What.
+        /// The outcome.
         outcome: Outcome,
     },
 }
@@ -230,7 +230,7 @@ pub struct ClientView {
 pub struct OperationView {
     /// The client's number.
     pub number: RequestNumber,
-    /// As people read it.
+    /// The operation as text.
     pub operation: String,
     /// When it was first sent.
     pub asked: Time,
@@ -251,7 +251,7 @@ pub struct OperationView {
 pub struct Heard {
     /// The replica.
     pub by: NodeId,
-    /// What it says, as people read it.
+    /// The result as text.
     pub result: String,
     /// How many matching replies the client had by then, including this one.
     pub equal: u32,
@@ -262,12 +262,12 @@ pub struct Heard {
 /// A broken property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// When.
+    /// The time of the violation.
     pub at: Time,
-    /// Where, if at one node.
+    /// The node, if the violation is at one.
     pub node: Option<NodeId>,
-    /// Its name.
+    /// The property's name.
     pub property: String,
-    /// What contradicts it.
+    /// A description of the violation.
     pub detail: String,
 }

@@ -9,20 +9,20 @@ use quorumscope_core::types::NodeId;
 use super::Trick;
 
 impl Trick {
-    /// Whether it is meant for some of the other nodes.
+    /// Whether the trick targets particular nodes.
     #[must_use]
     pub fn is_against_nodes(self) -> bool {
         matches!(self, Self::Twins | Self::Withhold)
     }
 
-    /// Whether it is meant for some of the clients.
+    /// Whether the trick targets particular clients.
     #[must_use]
     pub fn is_against_clients(self) -> bool {
         matches!(self, Self::Censor)
     }
 }
 
-/// Why a victim that is a node, or a client, has nothing to fear from these tricks.
+/// An error if none of these tricks targets this kind of victim (node or client).
 pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<String> {
     let meant = if is_client { Trick::is_against_clients } else { Trick::is_against_nodes };
     let what = if is_client { "client" } else { "node" };
@@ -33,10 +33,10 @@ pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<St
     Some(format!("\"against\" names {name}, and none of these tricks is against single {what}s: {those} {is}"))
 }
 
-/// Why one of these tricks does nothing where these are all its victims: `liars` lie, `others` do not.
+/// An error if a trick has no effect on the victims in `against`. `others` are the honest nodes.
 pub(crate) fn is_idle(tricks: &[Trick], liars: &[NodeId], others: &[NodeId], against: &[Endpoint]) -> Option<String> {
     if against.is_empty() {
-        return None; // They are drawn.
+        return None; // The seed picks the victims.
     }
     let itself = liars.iter().find(|liar| against.contains(&Endpoint::Node(**liar)));
     if let Some(liar) = itself {

@@ -22,7 +22,7 @@ const AHEAD: Span = Span::from_millis(1);
 pub(crate) struct Copy<P: Protocol>(Arc<Executor<P, Sessions<AnyMachine>>>);
 
 impl<P: Protocol> Copy<P> {
-    /// Starts from what is on the disk of the first copy.
+    /// Starts from the disk of the first copy.
     pub(crate) fn recover(
         config: &P::Config,
         node: NodeId,
@@ -43,7 +43,7 @@ impl<P: Protocol> Copy<P> {
         self.0.next_deadline()
     }
 
-    /// Takes an input and all that follows from it.
+    /// Processes an input to completion and returns the outputs.
     pub(crate) fn step(&mut self, now: Now, input: Input<P::Message>) -> Vec<Output<P>> {
         let mut outputs = Vec::new();
         // A liar may break its own invariants. It then stays silent.

@@ -56,7 +56,7 @@ impl<P: Instance + Deceive> Deceive for Epochs<P> {
     }
 }
 
-/// With what an instance of this epoch is lied to.
+/// Runs `lie` with an attacker for this epoch's instance.
 fn in_epoch<P, T>(epoch: u64, attacker: &mut Attacker<'_, Epochs<P>>, lie: impl FnOnce(&mut Attacker<'_, P>) -> T) -> T
 where
     P: Instance,
@@ -88,7 +88,7 @@ fn about_epochs<P: Instance>(
     }
 }
 
-/// The liars alone are said to vote from now on, and all to have signed that.
+/// Forges a proof that a quorum made the liars the only voters.
 fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
     let members = Membership::of(attacker.plan.liars.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };

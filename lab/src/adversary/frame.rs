@@ -12,7 +12,7 @@ use quorumscope_core::types::NodeId;
 
 use super::{Attacker, pick};
 
-/// Evidence of these attestations against some honest voter. `None` where they contradict nothing.
+/// Forges evidence from these attestations against a random honest voter; `None` if they do not conflict.
 pub(crate) fn frame<P: Protocol>(
     domain: &Domain,
     attestations: [Attestation; 2],

@@ -11,16 +11,16 @@ use serde::de::DeserializeOwned;
 
 use super::{Deceive, Liar, Outgoing, Trick, place};
 
-/// How late delayed messages are.
+/// The range of a message's delay.
 const LATE: (Span, Span) = (Span::from_millis(1), Span::from_millis(800));
 
-/// How often a repeated message comes again, at the least and beyond.
+/// The extra copies of a repeated message: the minimum, and the range of a random addition.
 const REPEATS: (u64, u64) = (2, 8);
 
-/// How often flipped bytes are tried until they can be read again: most of what is flipped is a signature's.
+/// The attempts to corrupt a message so that it still decodes. Most flips hit a signature.
 const TRIES: u32 = 8;
 
-/// Does one trick to one message.
+/// Applies one trick to one message.
 pub(super) fn pass<P: Deceive>(
     liar: &mut Liar<P>,
     config: &P::Config,
@@ -101,7 +101,7 @@ fn is_always_told(trick: Trick) -> bool {
     )
 }
 
-/// The message with some bytes flipped, where that can still be read and says something else.
+/// The message with some bits flipped; `None` unless it still decodes, to a different message.
 pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, rng: &mut Rng) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
     (0..TRIES).find_map(|_| {
@@ -116,7 +116,7 @@ pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, 
     })
 }
 
-/// Another result, another place or a view far ahead, signed anew.
+/// Falsifies a reply's result, index or view, and signs it again.
 pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng: &mut Rng) -> Reply {
     let mut lie = reply.clone();
     match rng.below(3) {

@@ -33,26 +33,26 @@ pub(crate) use aim::{is_idle, misses};
 pub(crate) use copy::Copy;
 pub use trick::Trick;
 
-/// How many messages a liar remembers to say again.
+/// How many messages a liar keeps for replay.
 const REMEMBERED: usize = 32;
 
-/// What liars have agreed on among themselves.
+/// The shared plan of colluding liars.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// All of them, sorted.
+    /// The liars, sorted.
     pub(crate) liars: Vec<NodeId>,
-    /// In which order lies are made.
+    /// The tricks, in the order in which they apply.
     pub(crate) tricks: Vec<Trick>,
-    /// Whom they are meant for: the second side of twins, those from whom things are withheld, censored clients.
+    /// The victims: nodes on a twin's second side, nodes whose messages are withheld, and censored clients.
     pub(crate) against: Vec<Endpoint>,
-    /// All who vote.
+    /// The voters.
     pub(crate) quorum: Byzantine,
     /// The keys of `liars`.
     pub(crate) signers: Vec<(NodeId, Arc<dyn Signer>)>,
 }
 
 impl Plan {
-    /// Whether this trick is among theirs.
+    /// Whether the plan has this trick.
     pub(crate) fn has(&self, trick: Trick) -> bool {
         self.tricks.contains(&trick)
     }
@@ -65,7 +65,7 @@ impl Plan {
         self.has(Trick::Censor) && self.against.contains(&Endpoint::Client(client))
     }
 
-    /// Some of the others, but not all, and one client.
+    /// Draws the victims: some but not all of the other nodes, and one client.
     pub(crate) fn victims(others: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
         let mut pool = others.to_vec();
         let most = (pool.len() as u64).saturating_sub(1).max(1);
@@ -83,29 +83,29 @@ impl Plan {
 /// A message that leaves a liar.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outgoing<M> {
-    /// To whom.
+    /// The receiver.
     pub(crate) to: NodeId,
-    /// What.
+    /// The message.
     pub(crate) message: M,
-    /// How much later than it could.
+    /// The extra delay.
     pub(crate) late: Span,
-    /// Whether the second copy of a twin says it.
+    /// Whether a twin's second copy sends it.
     pub(crate) second: bool,
 }
 
-/// What a lie is made with.
+/// A liar's means to build a lie.
 pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) config: &'a P::Config,
     pub(crate) plan: &'a Plan,
     pub(crate) me: NodeId,
     pub(crate) rng: &'a mut Rng,
-    /// What it has said, and proposals that it has heard.
+    /// Messages that it sent, and proposals that it received.
     pub(crate) memory: &'a dyn Memory<P::Message>,
 }
 
-/// What a liar remembers, from the oldest on.
+/// The messages that a liar remembers, oldest first.
 pub(crate) trait Memory<M> {
-    /// The message at this place, while there are any.
+    /// The message at this position, if any.
     fn at(&self, place: usize) -> Option<&M>;
 }
 
@@ -116,7 +116,7 @@ impl<M> Memory<M> for VecDeque<M> {
 }
 
 impl<P: Protocol> Attacker<'_, P> {
-    /// This node's signature where a liar has its key, and otherwise one that is made up.
+    /// The node's signature if a liar has its key, else random bytes.
     pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
         match self.plan.signers.iter().find(|(node, _)| *node == of) {
             Some((_, signer)) => signer.sign(statement),
@@ -129,7 +129,7 @@ impl<P: Protocol> Attacker<'_, P> {
         self.signature(self.me, statement)
     }
 
-    /// A certificate that names a quorum, of whose signatures the liars' hold.
+    /// A certificate that names a quorum. Only the liars' signatures in it are valid.
     pub(crate) fn certificate(&mut self, statement: impl Fn(NodeId) -> Statement) -> Certificate {
         let quorum = self.plan.quorum.clone();
         let mut signed = Vec::new();
@@ -139,7 +139,7 @@ impl<P: Protocol> Attacker<'_, P> {
         Certificate::of(signed.into_iter(), quorum.needed())
     }
 
-    /// True once in so many times.
+    /// True with a probability of 1 in `many`.
     pub(crate) fn one_in(&mut self, many: u64) -> bool {
         self.rng.below(many) == 0
     }
@@ -153,7 +153,7 @@ fn made_up(rng: &mut Rng) -> Signature {
     Signature(bytes)
 }
 
-/// A place in a list of this length.
+/// A random index into a list of this length.
 fn place(rng: &mut Rng, length: usize) -> usize {
     usize::try_from(rng.below(length as u64)).unwrap_or_default()
 }
@@ -184,7 +184,7 @@ pub(crate) trait Deceive: Recordable {
         false
     }
 
-    /// The message with some bytes flipped, where that can still be read and says something else.
+    /// The message with some bits flipped; `None` unless it still decodes, to a different message.
     fn corrupted(message: &Self::Message, rng: &mut Rng) -> Option<Self::Message> {
         generic::corrupt(message, rng)
     }
@@ -199,17 +199,17 @@ pub(crate) struct Liar<P: Protocol> {
     memory: VecDeque<P::Message>,
     /// The other half of a twin; `None` while the node is down.
     pub(crate) copy: Option<Copy<P>>,
-    /// An invariant of the node's own does not hold any more: it says nothing from then on.
+    /// Whether the node broke one of its own invariants. It is then silent.
     pub(crate) broken: bool,
 }
 
 /// A received message after the liar has filtered it.
 pub(crate) struct Incoming<M> {
-    /// What the protocol inside is to hear; nothing where it was censored.
+    /// The message for the protocol; `None` if it was censored.
     pub(crate) message: Option<M>,
-    /// Whether the second copy hears it.
+    /// Whether the second copy receives it.
     pub(crate) second: bool,
-    /// What is said at once.
+    /// The liar's immediate responses.
     pub(crate) retorts: Vec<Outgoing<M>>,
 }
 
@@ -218,12 +218,12 @@ impl<P: Deceive> Liar<P> {
         Self { plan, me, rng, memory: VecDeque::new(), copy: None, broken: false }
     }
 
-    /// Other nodes vote now: what it makes up names these.
+    /// Sets the voters that its forgeries name.
     pub(crate) fn learns_voters(&mut self, voters: &[NodeId]) {
         Arc::make_mut(&mut self.plan).quorum = Byzantine::of(voters, false);
     }
 
-    /// Twins that are named once more change sides. Returns whether they are such.
+    /// Adopts the new sides if `plan` names the same twins with the same tricks. Returns whether it did.
     pub(crate) fn goes_on_with(&mut self, plan: &Arc<Plan>) -> bool {
         let same = self.plan.liars == plan.liars && self.plan.tricks == plan.tricks;
         let goes_on = same && self.plan.has(Trick::Twins);
@@ -233,12 +233,12 @@ impl<P: Deceive> Liar<P> {
         goes_on
     }
 
-    /// Whether it is a twin whose fellow `other` is one too: their copies talk to each other out of hearing.
+    /// Whether this node and `other` are colluding twins. Their copies talk to each other, whatever the sides.
     fn is_twin_of(&self, other: NodeId) -> bool {
         self.copy.is_some() && self.plan.liars.contains(&other)
     }
 
-    /// What leaves the node where one of its copies would say `message`; tells `done` of each trick that was done.
+    /// Passes a copy's message through the tricks and returns the messages to send. Calls `done` for each trick used.
     pub(crate) fn says(
         &mut self,
         config: &P::Config,
@@ -246,7 +246,7 @@ impl<P: Deceive> Liar<P> {
         done: &mut dyn FnMut(Trick),
     ) -> Vec<Outgoing<P::Message>> {
         if self.copy.is_some() && !self.is_twin_of(said.to) && said.second != self.plan.is_against(said.to) {
-            return Vec::new(); // The other copy talks to that one.
+            return Vec::new(); // The other copy talks to that node.
         }
         if said.second {
             done(Trick::Twins);
@@ -264,7 +264,7 @@ impl<P: Deceive> Liar<P> {
         saying
     }
 
-    /// A message comes in, from the second copy of a fellow or not.
+    /// Filters a received message. `of_second` is true if a twin's second copy sent it.
     pub(crate) fn hears(
         &mut self,
         config: &P::Config,
@@ -297,7 +297,7 @@ impl<P: Deceive> Liar<P> {
         Incoming { message, second, retorts }
     }
 
-    /// Whether a client's own request is taken.
+    /// Whether the liar accepts this client's requests.
     pub(crate) fn takes(&self, client: ClientId) -> bool {
         !self.plan.censors(client)
     }
@@ -308,7 +308,7 @@ impl<P: Deceive> Liar<P> {
 
     fn remember(&mut self, message: &P::Message) {
         if self.memory.len() >= REMEMBERED {
-            // Some old ones stay, so that what is said again is of any age.
+            // Evict at random, so that replayed messages can be of any age.
             self.memory.remove(place(&mut self.rng, REMEMBERED));
         }
         self.memory.push_back(message.clone());

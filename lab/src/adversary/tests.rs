@@ -1,4 +1,4 @@
-//! What liars can do, and what they cannot.
+//! Tests of the tricks and of their limits.
 
 use quorumscope_core::crypto::{Claim, Domain, Family, Identity, Statement};
 use quorumscope_core::quorum::Byzantine;
@@ -35,7 +35,7 @@ fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
             let name = format!("lies: {}", trick.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
-        // What few draws lead to, is looked for by itself.
+        // A trick that the mixed runs missed gets runs of its own.
         for trick in Trick::of(protocol).filter(|trick| !is_done(*trick, &coverage)) {
             let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
@@ -85,7 +85,7 @@ fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_w
     }
 }
 
-/// A signature of an honest node cannot be made by whoever lacks its key.
+/// A liar cannot sign for an honest node, because it lacks the key.
 #[test]
 fn what_a_liar_signs_for_another_does_not_hold() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
@@ -151,7 +151,7 @@ fn a_trick_that_nobody_knows_is_an_error_that_names_the_nearest() {
     }
 }
 
-/// The sides of a twin in one run, before and after they are changed: whom the second copy's messages reach.
+/// A second step with the same twin changes its sides and does not create a new liar.
 #[test]
 fn twins_that_are_named_once_more_change_sides_and_live_on() {
     let text = r#"

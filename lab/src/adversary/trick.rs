@@ -88,7 +88,7 @@ impl Trick {
         Self::ALL.into_iter().find(|trick| trick.name() == name)
     }
 
-    /// Whether nodes of this protocol can lie so. Nodes of Raft believe each other: one liar is enough to break it.
+    /// Whether this protocol supports the trick. Raft supports none: its nodes trust each other, so one liar breaks it.
     #[must_use]
     pub fn fits(self, protocol: ProtocolName) -> bool {
         let only: &[ProtocolName] = match self {
@@ -117,7 +117,7 @@ impl Trick {
         protocol.signs() && only.contains(&protocol)
     }
 
-    /// Those of a protocol.
+    /// The tricks of a protocol.
     pub fn of(protocol: ProtocolName) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(move |trick| trick.fits(protocol))
     }

@@ -17,11 +17,11 @@ pub(super) const UNSEEN: Text = Text::MAX;
 /// When a value without a time to live expires.
 pub(super) const NEVER: Wall = Wall(u64::MAX);
 
-/// What a key holds.
+/// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Value {
     pub(super) text: Text,
-    /// From this log time on it is gone.
+    /// The log time at which it expires.
     pub(super) until: Wall,
 }
 
@@ -31,7 +31,7 @@ impl Value {
         Self { text, until: NEVER }
     }
 
-    /// What is left of it at this log time.
+    /// The value at this log time, which is nothing once it has expired.
     pub(super) fn at(self, log_time: Wall) -> Self {
         if log_time >= self.until { Self::lasting(NOTHING) } else { self }
     }
@@ -40,17 +40,17 @@ impl Value {
 /// Operations that are adjacent in every linearization.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
-    /// What the first one must find; `None` for any value.
+    /// The value that the first operation must find; `None` for any value.
     pub(super) found: Option<Text>,
-    /// What the last one leaves; `None` for the value that was found.
+    /// The value that the last operation leaves; `None` for the value that was found.
     pub(super) leaves: Option<Value>,
     /// Whether it must have happened.
     pub(super) must: bool,
-    /// When the last of them was asked for, as a number in the order of all questions and answers.
+    /// The latest invocation, as a position in the order of all invocations and answers.
     pub(super) asked: u64,
-    /// When the first of them was answered.
+    /// The earliest answer, in the same order.
     pub(super) answered: u64,
-    /// The log times of the first and the last one; all 0 where log time is not part of the search.
+    /// The log times of the first and the last operation; both 0 if the search ignores log time.
     pub(super) log_time: (Wall, Wall),
 }
 
@@ -85,21 +85,21 @@ impl Block {
 #[derive(Clone, Default)]
 struct Use {
     writers: usize,
-    /// Whether it may come or go without an operation, as values expire.
+    /// Whether expiry can make it appear or vanish without an operation.
     expires: bool,
     gets: Vec<usize>,
-    /// The set or delete that answered it.
+    /// The set or delete that returned it.
     replaced_by: Option<usize>,
 }
 
 impl Use {
-    /// Whether all that saw this text saw the same write.
+    /// Whether all operations that saw this text saw the same write.
     fn has_one_source(&self) -> bool {
         self.writers == 1 && !self.expires
     }
 }
 
-/// Joins the operations on a key to blocks; `texts` is the highest number of a text. `None`: they have no order.
+/// Joins a key's operations into blocks; `None` if they have no valid order. `texts` is the highest text number.
 pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
     let mut uses = vec![Use::default(); texts + 1];
     for step in steps {
@@ -143,7 +143,7 @@ pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
         }
         blocks.push(block);
     }
-    // What is left over is a circle: each found what another one of them wrote.
+    // Leftover operations form a cycle: each found a value that another of them wrote.
     (joined == steps.len()).then_some(blocks)
 }
 

@@ -22,7 +22,7 @@ use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_T
 use super::{AfterStep, Checks, Stored};
 use crate::view::Violation;
 
-/// An entry as an honest node put it into its log first.
+/// A decided entry, and the first honest node to log it.
 #[derive(Clone, Debug)]
 struct Decided {
     entry: Arc<Entry>,
@@ -34,9 +34,9 @@ struct Decided {
 pub struct ByzantineChecks {
     /// From index 1.
     decided: Arc<Vec<Decided>>,
-    /// Decided and not yet told.
+    /// Decided entries that are not yet reported.
     fresh: Vec<(LogIndex, Term)>,
-    /// What clients sent, by a hash of the payload: a client may send a number again, and never with other bytes.
+    /// The payload hash of each client request. A client may resend a number, but never with other bytes.
     asked: Arc<LiteMap<(ClientId, RequestNumber), Hash256>>,
     /// The last index that a node's disk has held.
     durable: LiteMap<NodeId, LogIndex>,
@@ -48,7 +48,7 @@ impl ByzantineChecks {
         self.execution.report(at, Some(node), finding);
     }
 
-    /// Compares an entry of an honest log with what is decided there, or decides it.
+    /// Compares an entry of an honest log with the decided one at its index, or decides it.
     fn take(&mut self, node: NodeId, entry: &Arc<Entry>) -> Option<Finding> {
         if let Some(known) = self.decided.get(position(entry.index)) {
             if Arc::ptr_eq(&known.entry, entry) || known.entry == *entry {
@@ -68,7 +68,7 @@ impl ByzantineChecks {
         finding
     }
 
-    /// A command that its client has not sent. What replicas ask for themselves is not looked at here.
+    /// Finds a command that its client never sent. Ignores the replicas' own requests.
     fn unasked(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
         if entry.kind != EntryKind::Command || matches!(identity(entry.client), Identity::Node(_)) {
             return None;
@@ -89,7 +89,7 @@ impl ByzantineChecks {
         (entry.log_time < before).then(|| (LOG_TIME, detail()))
     }
 
-    /// What a disk holds now against what it held: nothing is lost, and all of it is decided.
+    /// Checks that a disk lost no entry and agrees with the decided entries.
     fn stored(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
         let last = image.last_index();
         let held = self.durable.insert(node, last).unwrap_or_default();
@@ -131,7 +131,7 @@ impl Checks for ByzantineChecks {
     fn status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
 
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
-        // What it believes committed it is about to write; nothing of it is taken back.
+        // The node is about to write the entries that it considers committed, and never retracts them.
         let ahead = LogIndex(self.decided.len() as u64).next();
         for entry in log.between(ahead.max(log.base().index.next()), commit).cloned().collect::<Vec<_>>() {
             if let Some(finding) = self.take(node, &entry) {

@@ -1,4 +1,4 @@
-//! Each property breaks where it should, and nowhere else.
+//! Tests that each property is reported exactly when it is broken.
 
 use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::membership::Membership;

@@ -1,11 +1,11 @@
 //! The check that no honest node is convicted.
 //!
-//! The laboratory knows who lies; the nodes know only what was signed.
+//! The laboratory knows the liars; the nodes know only signed statements.
 
 use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;
 
-/// What is wrong with a conviction that `node` has applied: it is of an honest one.
+/// Describes the violation if `node` applied a conviction of an honest node.
 pub(crate) fn conviction_of_the_honest(
     node: NodeId,
     conviction: &Conviction,

@@ -1,9 +1,8 @@
-//! Does the check find a conviction of an honest node, in a whole run too?
+//! Tests that the check finds a convicted honest node, also in a whole run.
 //!
-//! No run has one: evidence rests on signatures, and nobody signs for another.
-//! So here is a cluster whose nodes do not look at signatures. In it a liar that
-//! frames others succeeds. Honest is who runs the protocol as it is, and the
-//! victim does: that it is deceived like all others makes no liar of it.
+//! A normal run has none, because evidence needs signatures and no node can sign for another. So these nodes skip
+//! signature checks, and a liar can frame others. The victim is deceived like all the others, but it follows the
+//! protocol and is therefore honest.
 
 use std::sync::Arc;
 
@@ -25,7 +24,7 @@ fn a_conviction_of_an_honest_node_is_a_finding_and_that_of_a_liar_is_none() {
     assert_eq!(judged(3).as_deref(), Some("n1 records n2 as convicted (two-values), which is honest"));
 }
 
-/// Believes whatever it is shown.
+/// A verifier that accepts every signature.
 #[derive(Debug)]
 struct Gullible;
 
@@ -35,7 +34,7 @@ impl Verifier for Gullible {
     }
 }
 
-/// Soon n2 passes on evidence against others under signatures that it has made up.
+/// A scenario in which n2 spreads evidence with forged signatures.
 fn framing(protocol: &str) -> Scenario {
     let text = format!(
         "protocol = \"{protocol}\"\nnodes = 4\nseed = 3\nuntil = \"10s\"\nsigner = \"cheap\"\n\

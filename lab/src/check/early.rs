@@ -14,7 +14,7 @@ use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 /// A request by its client's number.
 pub type Name = (ClientId, RequestNumber);
 
-/// What the oracle counts as committed.
+/// The oracle's committed log.
 pub trait Committed {
     /// The request committed at this index; `None` for the protocol's own entries.
     fn name_at(&self, index: LogIndex) -> Option<Name>;
@@ -31,13 +31,13 @@ pub trait Committed {
 /// An early answer and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Judged {
-    /// Whose request.
+    /// The client.
     pub client: ClientId,
-    /// Which.
+    /// The request's number.
     pub number: RequestNumber,
-    /// Where its leader put it.
+    /// The index at which the leader appended it.
     pub index: LogIndex,
-    /// In that leader's term.
+    /// That leader's term.
     pub term: Term,
     /// The outcome.
     pub fate: Fate,
@@ -58,7 +58,7 @@ impl EarlyAnswers {
         self.settle(name, there, committed)
     }
 
-    /// The entry at `index` is committed now.
+    /// Judges the early answers that the commit at `index` settles.
     pub fn committed(&mut self, index: LogIndex, committed: &dyn Committed) -> Vec<Judged> {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
@@ -109,7 +109,7 @@ mod tests {
         judged.into_iter().map(|judged| (judged.number.0, judged.fate)).collect()
     }
 
-    /// Commits one after the other, and tells what became of early answers at indexes 2 and 3 of term 1.
+    /// Commits `entries` in order. Returns the outcomes of early answers at indexes 2 and 3 of term 1.
     fn run(entries: &[Name]) -> Vec<(u64, Fate)> {
         let mut early = EarlyAnswers::default();
         let mut committed = vec![NOBODY];

@@ -30,12 +30,12 @@ impl Shadow {
         Self { through: LogIndex::ZERO, machine, members: Membership::default() }
     }
 
-    /// Whether it can still get to this index.
+    /// Whether it has not yet passed this index.
     pub(super) fn is_before(&self, index: LogIndex) -> bool {
         self.through <= index
     }
 
-    /// Applies what is committed, up to `through`. False where the oracle does not know all of it.
+    /// Applies the committed entries up to `through`. Returns false if the oracle lacks some.
     pub(super) fn advance(&mut self, decided: &[Decided], through: LogIndex) -> bool {
         let ahead = decided.get(position(self.through.next())..position(through.next()));
         let Some(ahead) = ahead else { return false };
@@ -55,7 +55,7 @@ impl Shadow {
         true
     }
 
-    /// Holds an edge's state against its part of the whole, where the configuration says which part.
+    /// Compares an edge's state with its part of the full state, if the configuration lists the edge.
     pub(super) fn compare(&self, node: NodeId, state: &Sessions<AnyMachine>) -> Option<Finding> {
         let edge = self.members.edge(node)?;
         let part = self.machine.project(&edge.ranges);

@@ -16,17 +16,17 @@ use crate::view::Violation;
 /// How often one property is reported in a run: a broken world breaks at every event.
 pub(crate) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;
 
-/// An entry as some node applied it first.
+/// An entry, and the first node to apply it.
 #[derive(Clone, Debug)]
 struct FirstApplied {
     entry: Arc<Entry>,
     by: NodeId,
 }
 
-/// What was executed first at each index, and what contradicts it.
+/// The first entry and state at each index, and the violations found.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Execution {
-    /// By index: what was applied first, and by whom.
+    /// By index: the first entry applied, and its node.
     applied: Arc<Vec<Option<FirstApplied>>>,
     /// By index: the state of the first node that made or installed a snapshot there.
     states: Arc<LiteMap<LogIndex, (Digest, NodeId)>>,
@@ -38,7 +38,7 @@ impl Execution {
     /// The node applied an entry.
     pub(crate) fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
         if entry.kind == EntryKind::Elided {
-            return; // Its log and its state are compared; what it applied is another entry's digest.
+            return; // An elided entry has only a digest; the edge's log and state are checked instead.
         }
         let slot = position(entry.index);
         if let Some(Some(FirstApplied { entry: first, by })) = self.applied.get(slot) {
@@ -57,7 +57,7 @@ impl Execution {
         applied[slot] = Some(FirstApplied { entry: Arc::clone(entry), by: node });
     }
 
-    /// The node's state at `index` is this: it made a snapshot of it, or installed one.
+    /// Checks the node's state at `index` after it made or installed a snapshot.
     pub(crate) fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
         let Some((first, by)) = self.states.get(&index) else {
             Arc::make_mut(&mut self.states).insert(index, (state, node));
@@ -69,7 +69,7 @@ impl Execution {
         }
     }
 
-    /// Keeps a contradiction.
+    /// Records a violation.
     pub(crate) fn report(&mut self, at: Time, node: Option<NodeId>, (property, detail): Finding) {
         let count = self.reported.entry(property).or_default();
         *count += 1;
@@ -78,18 +78,18 @@ impl Execution {
         }
     }
 
-    /// Whether anything is newly broken.
+    /// Whether there are new violations.
     pub(crate) fn has_findings(&self) -> bool {
         !self.findings.is_empty()
     }
 
-    /// Newly broken.
+    /// Takes the new violations.
     pub(crate) fn take_findings(&mut self) -> Vec<Violation> {
         std::mem::take(&mut self.findings)
     }
 }
 
-/// An entry in a sentence: term and whose command it is.
+/// Describes an entry by its kind or request, and its term.
 pub(crate) fn describe(entry: &Entry) -> String {
     let what = match entry.kind {
         EntryKind::Command => format!("{} {}", entry.client, entry.number),

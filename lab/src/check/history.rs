@@ -8,12 +8,12 @@ use std::sync::Arc;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::types::{ClientId, RequestNumber, Time, Wall};
 
-/// What became of an operation, as its client knows.
+/// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// Not known: it may have happened or may still happen.
     Open,
-    /// It happened and answered the value under its key, before it if it is a set or a delete.
+    /// It took effect and returned the key's value: the previous one for a set or delete.
     Answered { order: u64, at: Time, before: Option<String> },
     /// It did not happen and will not.
     Refused,
@@ -34,7 +34,7 @@ pub(super) struct Invoked {
     pub(super) outcome: Outcome,
 }
 
-/// What clients did and saw, in the order in which it happened. Cheap to clone until it changes.
+/// The clients' operations, in order. Cheap to clone until it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     pub(super) operations: Arc<Vec<Invoked>>,
@@ -91,7 +91,7 @@ impl History {
         self.operations.is_empty()
     }
 
-    /// When operations that were invoked at or after `since` were answered, first invoked first; `None` while open.
+    /// The operations invoked at or after `since`, in order, with the time of their answer; `None` while open.
     pub fn answered_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
         self.operations.iter().filter(move |invoked| invoked.at >= since).filter_map(|invoked| match invoked.outcome {
             Outcome::Open => Some((&invoked.operation, None)),
@@ -100,7 +100,7 @@ impl History {
         })
     }
 
-    /// When clients heard of the entries of operations that were invoked at or after `since`.
+    /// When each operation invoked at or after `since` was known to be applied.
     pub fn heard_since(&self, since: Time) -> impl Iterator<Item = Option<Time>> {
         let asked = self.operations.iter().filter(move |invoked| invoked.at >= since);
         asked.filter(|invoked| invoked.outcome != Outcome::Refused).map(|invoked| match invoked.outcome {

@@ -31,15 +31,15 @@ pub use super::history::History;
 use super::history::{Invoked, Outcome};
 use super::order;
 
-/// With how many other values an explanation replaces the answer that does not fit.
+/// The most alternative values that an explanation tries for a wrong answer.
 const MAX_TRIED: usize = 16;
 
 /// Whether an order exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It does.
+    /// An order exists.
     Linearizable,
-    /// It does not; the sentence names an operation and the answer that no order explains.
+    /// No order exists. The text names an operation and the answer that no order explains.
     NotLinearizable(String),
     /// The budget ended first.
     Undecided,
@@ -68,7 +68,7 @@ pub fn check(history: &History, budget: u64) -> Verdict {
     if undecided { Verdict::Undecided } else { Verdict::Linearizable }
 }
 
-/// What an operation leaves under its key; `None` where it leaves what it found.
+/// The value that an operation writes; `None` if it only reads.
 fn written(invoked: &Invoked) -> Option<Option<&str>> {
     match &invoked.operation {
         AnyCommand::Kv(Operation::Set { value, .. } | Operation::SetFor { value, .. }) => Some(Some(value)),
@@ -80,7 +80,7 @@ fn written(invoked: &Invoked) -> Option<Option<&str>> {
     }
 }
 
-/// The value that will expire of itself, and how long it lives.
+/// The value and time to live of a write that expires.
 fn mortal(invoked: &Invoked) -> Option<(&str, Span)> {
     match &invoked.operation {
         AnyCommand::Kv(Operation::SetFor { value, ttl, .. }) => Some((value, *ttl)),
@@ -91,19 +91,19 @@ fn mortal(invoked: &Invoked) -> Option<(&str, Span)> {
     }
 }
 
-/// Whether the search knows when values expire: it is asked only where some do.
+/// Whether some values expire and every answered operation has a log time.
 fn knows_log_time(operations: &[&Invoked]) -> bool {
     let answered = |invoked: &&&Invoked| matches!(invoked.outcome, Outcome::Answered { .. });
     operations.iter().any(|invoked| mortal(invoked).is_some())
         && operations.iter().filter(answered).all(|invoked| invoked.log_time.is_some())
 }
 
-/// Which answers count.
+/// The answers that a search considers.
 #[derive(Clone, Copy)]
 struct Seen {
-    /// Those given so far, as a number in the order of all questions and answers.
+    /// The last one, as a position in the order of all invocations and answers.
     through: u64,
-    /// What the last one of them says instead.
+    /// A substitute for the value of that last answer.
     instead: Option<Text>,
 }
 
@@ -119,7 +119,7 @@ struct Key<'a> {
     texts: Vec<&'a str>,
     /// Whether some values expire.
     expires: bool,
-    /// Whether it is known when.
+    /// Whether the expiry times are known.
     has_log_time: bool,
 }
 
@@ -133,7 +133,7 @@ impl<'a> Key<'a> {
         Self { name, operations, texts, expires, has_log_time }
     }
 
-    /// Whether these answers have an order; `None` where the budget ends first.
+    /// Whether these answers have an order; `None` if the budget runs out.
     fn has_order(&self, seen: Seen, left: &mut u64) -> Option<bool> {
         let Some(blocks) = block::join(&self.steps(seen), self.texts.len()) else { return Some(false) };
         order::exists(&blocks, self.texts.len(), left)
@@ -151,13 +151,13 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// The operations as the search wants them.
+    /// One block for each operation, as input for the search.
     fn steps(&self, seen: Seen) -> Vec<Block> {
         let mut steps = Vec::new();
         for invoked in self.operations.iter().take_while(|invoked| invoked.order <= seen.through) {
             let log_time = invoked.log_time.filter(|_| self.has_log_time);
             if self.has_log_time && log_time.is_none() {
-                continue; // No quorum ever had it, so nobody has seen it.
+                continue; // It was never committed, so no client saw it.
             }
             let log_time = log_time.unwrap_or(Wall(0));
             let mut leaves = written(invoked).map(|value| Value::lasting(self.number(value)));
@@ -173,12 +173,12 @@ impl<'a> Key<'a> {
             if let Some((text, ttl)) = mortal.filter(|_| self.has_log_time) {
                 leaves = Some(Value { text, until: log_time + ttl });
             } else if !self.expires && found.is_some() && found == leaves.map(|value| value.text) {
-                leaves = None; // It wrote what was there.
+                leaves = None; // It rewrote the same value.
             }
             let (must, asked) = (found.is_some(), invoked.order);
             let step = Block { found, leaves, must, asked, answered, log_time: (log_time, log_time) };
             steps.push(step);
-            // Without log time a value that expires goes once it is there, or never: like a delete that finds this value.
+            // Without log time, a value may expire at any time or never, like an open delete that finds it.
             if let Some((text, _)) = mortal.filter(|_| !self.has_log_time) {
                 let leaves = Some(Value::lasting(NOTHING));
                 steps.push(Block { found: Some(text), leaves, must: false, answered: u64::MAX, ..step });
@@ -194,13 +194,13 @@ impl<'a> Key<'a> {
         contradiction.unwrap_or_else(|| format!("no order of the operations on {} explains them", self.name))
     }
 
-    /// The first answer that fits no order of what came before, and what it should have been.
+    /// Describes the first answer that no order explains, and the values that would fit.
     fn first_contradiction(&self, left: &mut u64) -> Option<String> {
         let answer = |invoked: &Invoked| match invoked.outcome {
             Outcome::Answered { order, .. } => Some(order),
             Outcome::Open | Outcome::Refused => None,
         };
-        // What has an order has one without its last answer too.
+        // Binary search works, because a linearizable history stays so without its last answer.
         let (mut from, mut through) = (0, self.operations.iter().filter_map(|invoked| answer(invoked)).max()?);
         while from < through {
             let middle = u64::midpoint(from, through);
@@ -214,7 +214,7 @@ impl<'a> Key<'a> {
             return None;
         };
         let found = self.number(before.as_deref());
-        // What was replaced for certain before it was asked for needs no trial.
+        // Skip the values that were certainly overwritten before the invocation.
         let writes = || self.operations.iter().filter(|invoked| written(invoked).is_some());
         let replacing = writes().filter(|invoked| answer(invoked).is_some_and(|order| order < *asked));
         let since = replacing.map(|invoked| invoked.order).max().unwrap_or(0);

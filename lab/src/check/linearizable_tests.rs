@@ -54,7 +54,7 @@ fn get() -> Operation {
     Operation::Get { key: "x".into() }
 }
 
-/// Of which the log time is not known unless a test says so.
+/// A set with a time to live. Its log time is unknown unless a test gives one.
 fn set_for(value: &str) -> Operation {
     Operation::SetFor { key: "x".into(), value: value.into(), ttl: Span(1) }
 }
@@ -283,7 +283,7 @@ fn hundreds_of_operations_that_all_overlap_are_decided_in_a_few_steps_each() {
     }
 }
 
-/// Sets, deletes and gets of many clients with few values, some of which never learn what became of theirs.
+/// Many clients set, delete and get a few values. Some never learn their outcome.
 #[test]
 fn where_few_values_are_written_again_and_again_a_real_store_is_found_good() {
     for seed in 0..50 {
@@ -315,7 +315,7 @@ fn where_few_values_are_written_again_and_again_a_real_store_is_found_good() {
     }
 }
 
-/// Tries every order of every choice of open operations. Log time is part of it where every operation has one.
+/// Tries every order of every subset of open operations, with log time if `has_log_time`.
 fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
     type Held<'a> = (Option<&'a str>, Wall);
     fn extend<'a>(operations: &'a [Invoked], done: &mut Vec<usize>, held: Held<'a>, clock: Wall) -> bool {
@@ -354,7 +354,7 @@ fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
     extend(&executed, &mut Vec::new(), (None, NEVER), Wall(0))
 }
 
-/// One client's move: which, what, which value, and what became of it.
+/// Random moves. Each has a client, a kind, a value, an outcome and a delay.
 fn moves(kinds: u8, values: u8) -> impl Strategy<Value = Vec<(u64, u8, u8, u8, u8)>> {
     proptest::collection::vec((1..4_u64, 0..kinds, 1..=values, 0..5_u8, 0..4_u8), 1..8)
 }

@@ -1,4 +1,4 @@
-//! Does the cluster work again soon after the faults end?
+//! The check that the cluster makes progress soon after the faults end.
 //!
 //! Raft promises progress only while "broadcastTime ≪ electionTimeout ≪ MTBF" (Raft paper §5.6), and protocols whose
 //! nodes may lie only once messages arrive in time again (PBFT §4.5). So progress is judged after *calm* begins: all

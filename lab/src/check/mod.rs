@@ -4,11 +4,11 @@
 //! effects. They never read notes. A [`Violation`] names the property, the node and the conflicting values.
 //!
 //! * [`RaftChecks`]: the five safety properties of the Raft paper's Figure 3,
-//!   and what nodes believe against the oracle of `oracle`;
+//!   and the nodes' commit indexes against the oracle of `oracle`;
 //! * [`ByzantineChecks`]: agreement, validity and integrity among honest nodes;
-//! * what edges hold against the whole state (`edge`);
-//! * [`linearizable`]: what clients saw against one store;
-//! * [`early`]: what became of commands that were answered before a quorum had them;
+//! * each edge's state against the full state (`edge`);
+//! * [`linearizable`]: the clients' history against a single store;
+//! * [`early`]: the outcomes of commands that were answered before a quorum had them;
 //! * [`liveness`]: a leader and a commit soon after the faults end.
 
 mod block;
@@ -46,13 +46,13 @@ use crate::view::Violation;
 /// A node after a step.
 #[derive(Clone, Copy, Debug)]
 pub struct AfterStep<'a> {
-    /// When.
+    /// The global time.
     pub at: Time,
     /// Which node.
     pub node: NodeId,
     /// Whether it leads.
     pub leads: bool,
-    /// In this term or view.
+    /// Its term or view.
     pub term: Term,
     /// Its log in memory.
     pub log: &'a Log,
@@ -96,7 +96,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
         let _ = proposal;
     }
 
-    /// After a step that began a write: what it did to the node's log in memory.
+    /// After a step that began a write, with the changes to the node's log in memory.
     fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
 
     /// After a step in which role or term changed.
@@ -108,13 +108,13 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// Completed writes were applied to the node's disk image; `from` is the lowest index that may have changed.
     fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex);
 
-    /// The hard state of one write became durable, by a sync or by luck in a crash. Writes come in order, before
+    /// The hard state of one write became durable, by a sync or by surviving a crash. Writes come in order, before
     /// [`durable`](Self::durable) or [`crashed`](Self::crashed).
     fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
         let _ = (at, node, hard);
     }
 
-    /// The node crashed, and this is left on its disk.
+    /// The node crashed, and its disk holds `image`.
     fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>);
 
     /// The store of a node that is down is gone.
@@ -123,7 +123,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// The node applied an entry.
     fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>);
 
-    /// The node's state at `index` is this: it made a snapshot of it, or installed one.
+    /// The node made or installed a snapshot at `index`, with the digest `state`.
     fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest);
 
     /// An edge has applied or restored everything up to `through`, and has this state. `empty` is the machine before
@@ -150,9 +150,9 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// Whether anything is newly committed or broken.
     fn has_news(&self) -> bool;
 
-    /// Newly committed, in the order of indexes.
+    /// Takes the newly committed entries, in index order.
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)>;
 
-    /// Newly broken.
+    /// Takes the new violations.
     fn take_findings(&mut self) -> Vec<Violation>;
 }

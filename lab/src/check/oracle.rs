@@ -30,38 +30,38 @@ use super::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL, DURABILITY};
 #[derive(Clone, Debug)]
 pub(super) struct Decided {
     pub(super) entry: Arc<Entry>,
-    /// The term in which it was committed; that of the entry itself or, behind a later entry, that one's.
+    /// The term in which it was committed: its own, or that of the later entry that committed it.
     pub(super) in_term: Term,
 }
 
-/// What the oracle knows of one voter.
+/// The oracle's record of one voter.
 #[derive(Clone, Debug, Default)]
 struct Member {
     /// Entries taken into the log in their own term and not durable yet.
     taken: Vec<(LogIndex, Term)>,
-    /// Terms of the durable log; what a snapshot has taken the place of stays as it was, or as it was committed.
+    /// Terms of the durable log. Compacted entries keep their earlier term, or take the committed one.
     held: Arc<Vec<Term>>,
-    /// Terms of the log in memory. What was cut from it before it was committed elsewhere may leave the disk later.
+    /// Terms of the log in memory. An entry truncated here before it committed elsewhere may leave the disk later.
     memory: Arc<Vec<Term>>,
     /// Index of the durable snapshot.
     snapshot: LogIndex,
 }
 
-/// Counts who holds what.
+/// Tracks the durable copies of each entry.
 #[derive(Clone, Debug)]
 pub(super) struct Oracle {
-    /// The quorums of each term: those of the configuration that acts at its leader.
+    /// The quorums of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
     first: Majority,
     members: LiteMap<NodeId, Member>,
-    /// Who has held an entry in the way that counts; entries that are decided are left out.
+    /// For each undecided entry, the nodes that appended it in its term and made it durable.
     attested: LiteMap<(LogIndex, Term), Vec<NodeId>>,
     decided: Arc<Vec<Decided>>,
-    /// Decided and not yet told.
+    /// Decided entries that are not yet reported.
     fresh: Vec<(LogIndex, Term)>,
 }
 
-/// A contradiction: property and sentence.
+/// A violation: the property and a description.
 pub(crate) type Finding = (&'static str, String);
 
 /// The position of an index in a table that starts at index 1.
@@ -94,7 +94,7 @@ impl Oracle {
         std::mem::take(&mut self.fresh)
     }
 
-    /// These were committed before anything happened, in the term of the last of them.
+    /// Records the entries committed before the run began, as committed in the last one's term.
     pub(super) fn given(&mut self, committed: &[Arc<Entry>]) {
         let in_term = committed.last().map(|last| last.term).unwrap_or_default();
         self.fresh.extend(committed.iter().map(|entry| (entry.index, entry.term)));
@@ -102,7 +102,7 @@ impl Oracle {
         Arc::make_mut(&mut self.decided).extend(decided);
     }
 
-    /// A node of this term let its log go on after `base`, cut it from `truncate` on and put entries into it.
+    /// A node in `term`, whose log starts after `base`, truncated it from `truncate` and appended `entries`.
     pub(super) fn taken(
         &mut self,
         node: NodeId,
@@ -115,14 +115,14 @@ impl Oracle {
         let memory = Arc::make_mut(&mut member.memory);
         let compacted = position(base.index.next());
         if compacted > 0 && memory.get(compacted - 1) != Some(&base.term) {
-            // A snapshot took the place of a log that did not hold its last entry.
+            // A snapshot replaced a log that lacked the snapshot's last entry.
             *memory = covered(&self.decided, 0..compacted).collect();
         }
         let cut = truncate.map_or(Vec::new(), |from| memory.split_off(position(from).min(memory.len())));
         let first = LogIndex(memory.len() as u64).next();
         memory.extend(entries.iter().map(|entry| entry.term));
         let mut committed = self.decided.iter().skip(position(first)).zip(&cut);
-        // Leaders of terms before that of the commit may not know of it and still replace their followers' entries.
+        // A leader of a term before the commit may not know of it, and may still replace its followers' entries.
         let finding = committed.find(|(decided, cut)| {
             let known = decided.in_term <= term;
             known && decided.entry.term == **cut && memory.get(position(decided.entry.index)) != Some(*cut)
@@ -133,8 +133,8 @@ impl Oracle {
         finding
     }
 
-    /// The leader of `term` acts on this configuration from here on, and its log is `log`. What it has in common
-    /// with enough others counts from here on as well.
+    /// The leader of `term`, whose log is `log`, now uses this configuration. Decides the entries that a new quorum
+    /// already holds.
     pub(super) fn configured(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
         let quorum = Majority::of(members, false);
         if self.quorums.get(&term).unwrap_or(&self.first) == &quorum {
@@ -182,7 +182,7 @@ impl Oracle {
         findings
     }
 
-    /// A node crashed, and this is left: what was lucky counts, what was not written never will.
+    /// Handles a crash: entries that survived in `image` count, and unwritten ones never will.
     pub(super) fn crashed(&mut self, node: NodeId, image: Stored<'_>) -> Vec<Finding> {
         let Some(member) = self.members.get(&node) else { return Vec::new() };
         let base = position(image.base.index.next());
@@ -198,14 +198,14 @@ impl Oracle {
         findings
     }
 
-    /// A node's store is gone: no write of the protocol's took anything away.
+    /// Forgets a lost store. This is no violation, because no write of the protocol removed an entry.
     pub(super) fn store_lost(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             *member = Member::default();
         }
     }
 
-    /// One more voter holds the entry in the way that counts.
+    /// Counts one more durable copy that was appended in the entry's term. Decides the entry at a quorum.
     fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: Stored<'_>) -> Option<Finding> {
         let known = self.decided.get(position(entry.index));
         if known.is_some_and(|known| known.entry.term == entry.term) {
@@ -230,7 +230,7 @@ impl Oracle {
     ) -> Option<Finding> {
         let (count, start) = (self.decided.len(), position(base.index.next()));
         if count < start {
-            return None; // A snapshot of what is not committed was found when it was written.
+            return None; // A snapshot of uncommitted entries was reported when it was written.
         }
         let term_at = |index| if index == base.index { Some(base.term) } else { held(index).map(|held| held.term) };
         // Logs that share an entry are equal up to it, so comparing the last entry compares all.
@@ -269,7 +269,7 @@ fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
     image.get(index).map(|entry| entry.term)
 }
 
-/// A snapshot holds what is committed, and nothing else; no log starts after it.
+/// Checks that a snapshot holds only committed entries, and that the log starts no later than its end.
 fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
     let (index, term) = image.snapshot.map_or_else(Default::default, |snapshot| {
         let meta = &snapshot.meta;
@@ -308,7 +308,7 @@ fn lost(decided: &Decided, now: &str) -> Finding {
     (DURABILITY, format!("index {index} ({term}) was committed in {} and durable here; {now}", decided.in_term))
 }
 
-/// What is known of a node.
+/// The record of a node, created on first use.
 #[expect(clippy::unwrap_or_default, reason = "litemap's `or_default` builds a value even where there is one")]
 fn known(members: &mut LiteMap<NodeId, Member>, node: NodeId) -> &mut Member {
     members.entry(node).or_insert_with(Member::default)

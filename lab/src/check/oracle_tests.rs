@@ -1,4 +1,4 @@
-//! What the oracle counts as committed, and what it takes for lost.
+//! Tests of the entries that the oracle counts as committed or lost.
 
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
@@ -78,7 +78,7 @@ fn another_entry_committed_at_a_committed_index_is_found() {
     assert_eq!(names, [DURABILITY, DECIDED_IS_FINAL]);
 }
 
-/// The store of a node that has put a snapshot in the place of its log up to `base`.
+/// A store whose log is compacted up to `base`.
 fn compacted(terms: &[u64], base: (u64, u64)) -> DiskImage<HardState> {
     let (index, term) = (LogIndex(base.0), Term(base.1));
     let membership = Membership::default();
@@ -169,7 +169,7 @@ fn a_smaller_configuration_decides_what_enough_of_its_voters_hold_already() {
     assert_eq!(oracle.take_fresh(), run(&[1, 1]));
 }
 
-/// On the minority's side of a cut a leader of an older term goes on; what it replaces there may be committed on
+/// A stale leader continues on the minority side of a partition. An entry that it replaces there may be committed on
 /// the other side.
 #[test]
 fn what_a_leader_of_an_older_term_replaces_is_not_lost() {
@@ -190,8 +190,8 @@ fn what_a_leader_of_an_older_term_replaces_is_not_lost() {
     assert!(oracle.taken(NodeId(1), Term(3), Base::NONE, Some(LogIndex(2)), &log_of(&[1, 3])[1..]).is_some());
 }
 
-/// A follower may cut an entry that is not committed; that it is committed elsewhere before the disk has cut it
-/// as well is no loss.
+/// A follower may truncate an uncommitted entry. It is no loss if the entry commits elsewhere before the truncation is
+/// durable.
 #[test]
 fn what_was_cut_before_it_was_committed_elsewhere_is_not_lost() {
     let mut oracle = Oracle::new(&VOTERS);

@@ -4,7 +4,7 @@
 //! there is no order ("Testing for Linearizability", 2017). Three rules prune it:
 //!
 //! * a block that fits now and leaves the value that it found is taken at once;
-//! * of several blocks that find and leave the same, the one that was answered first goes first;
+//! * of several blocks that find and leave the same values, the one that was answered first goes first;
 //! * a value is not replaced while a block must still find it and no block is left that writes it.
 
 use std::collections::BTreeSet;
@@ -15,14 +15,14 @@ use quorumscope_core::types::Wall;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, place};
 
-/// Looks for an order; `texts` is the highest number of a text. Each look at a block takes one off `left`; `None` where
-/// nothing is left.
+/// Whether an order exists; `texts` is the highest text number. Each visit to a block costs one of `left`. Returns
+/// `None` if that budget runs out.
 pub(super) fn exists(blocks: &[Block], texts: usize, left: &mut u64) -> Option<bool> {
     Search::new(blocks, texts).run(left)
 }
 
-/// Blocks by one of their numbers, from which they are taken out and put back in reverse. Place 0 is the list's head
-/// and its end, block b is at b + 1.
+/// A linked list of blocks, sorted by a key. Blocks are removed, and put back in reverse order. Position 0 is the
+/// list's head and its end; block b is at b + 1.
 struct Sorted {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -58,26 +58,26 @@ impl Sorted {
         core::iter::successors(self.next[0].checked_sub(1), |at| self.next[at + 1].checked_sub(1))
     }
 
-    /// The first one but for this one.
+    /// The first block other than `block`.
     fn first_but(&self, block: usize) -> Option<usize> {
         self.iter().find(|at| *at != block)
     }
 }
 
-/// Blocks that are not in the order yet, and what they have to do with one text.
+/// Counts of the unordered blocks that involve one text.
 #[derive(Clone, Copy, Default)]
 struct Demand {
-    /// Those that may find it.
+    /// Blocks that find it.
     find: usize,
-    /// Those that must.
+    /// Blocks that find it and must happen.
     must_find: usize,
-    /// Those of them that leave something else.
+    /// Blocks that find it, must happen, and write a value.
     replace: usize,
-    /// Those that leave it.
+    /// Blocks that write it.
     leave: usize,
 }
 
-/// What may come next.
+/// A candidate for the next block.
 #[derive(Clone, Copy)]
 struct Choice {
     block: usize,
@@ -102,8 +102,8 @@ struct Search<'a> {
     /// How many blocks must still happen.
     must: usize,
     value: Value,
-    /// A random number for each block. The numbers of the settled blocks, combined by XOR, stand for their set (Zobrist
-    /// hashing): with 128 bits, two sets never have the same in practice.
+    /// A random number for each block. The XOR over the settled blocks identifies their set (Zobrist hashing): 128 bits
+    /// never collide in practice.
     names: Vec<[u64; 2]>,
     settled: [u64; 2],
 }
@@ -115,7 +115,7 @@ impl<'a> Search<'a> {
         for block in blocks {
             count(&mut demand, block, |number| *number += 1);
             if block.leaves.is_some_and(|value| value.until < NEVER) {
-                demand[place(NOTHING)].leave = blocks.len(); // Nothing comes by itself.
+                demand[place(NOTHING)].leave = blocks.len(); // Expiry can empty the key without a write.
             }
         }
         Self {
@@ -146,7 +146,7 @@ impl<'a> Search<'a> {
                 self.settle(choice);
                 let next = self.choices(left)?;
                 order.push(Decision { choice, before, others: core::mem::replace(&mut choices, next) });
-                // Where there is no choice, the place before it is remembered.
+                // Cache only configurations with several choices.
                 if choices.len() > 1 && !led_nowhere.insert((self.settled, self.value)) {
                     choices.clear();
                 }
@@ -159,7 +159,7 @@ impl<'a> Search<'a> {
         Some(true)
     }
 
-    /// What may come next, the best last.
+    /// The candidates for the next block, the best last.
     fn choices(&self, left: &mut u64) -> Option<Vec<Choice>> {
         let mut choices: Vec<Choice> = Vec::new();
         for at in self.by_question.iter() {
@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
             let block = &self.blocks[at];
             let others_answered = self.by_answer.first_but(at).map_or(u64::MAX, |other| self.blocks[other].answered);
             if others_answered < block.asked {
-                // Only the one that is answered first does not wait for that answer.
+                // Only the block that is answered first does not wait for that answer.
                 if self.by_answer.iter().nth(1).is_none_or(|other| self.blocks[other].answered < block.asked) {
                     break;
                 }
@@ -213,7 +213,7 @@ impl<'a> Search<'a> {
         Some(choices)
     }
 
-    /// A block of an earlier log time than the next that must happen, which need not have happened itself.
+    /// An optional block with an earlier log time than the next block that must happen.
     fn in_the_way(&self) -> Option<usize> {
         let log_times = |at: &usize| self.blocks[*at].log_time;
         let next = self.by_log_time.iter().find(|at| self.blocks[*at].must).filter(|_| self.has_log_time)?;
@@ -221,14 +221,14 @@ impl<'a> Search<'a> {
         earlier.find(|at| !self.blocks[*at].must)
     }
 
-    /// Whether all that must still find what the key holds can do so after this block.
+    /// Whether the blocks that must find the current value still can after this block.
     fn may_replace(&self, held: Value, leaves: Value, block: &Block) -> bool {
         let Demand { must_find, replace, leave, .. } = self.demand_of(held);
         let itself = usize::from(block.found.is_some() && block.must);
         held.text == leaves.text || replace - itself <= leave && (leave > 0 || must_find == itself)
     }
 
-    /// A value as the rest of the search sees it: all values that no block may find are one.
+    /// Maps every value that no remaining block finds to `UNSEEN`.
     fn as_seen(&self, value: Value) -> Value {
         let is_seen = value.until < NEVER || self.demand_of(value).find > 0;
         if is_seen { value } else { Value::lasting(UNSEEN) }
@@ -238,7 +238,7 @@ impl<'a> Search<'a> {
     fn leads_on(&self, block: usize) -> bool {
         let next = self.by_answer.first_but(block).map(|next| &self.blocks[next]);
         let Some(next) = next.filter(|next| next.must) else { return true };
-        // What was asked for after its answer comes after it.
+        // A block invoked after the answer of `next` comes after `next`.
         let comes = self.values_after(block, next.answered);
         next.found.is_none_or(|found| comes[place(found)]) && {
             let comes = self.values_after(block, u64::MAX);

@@ -1,4 +1,4 @@
-//! What are the properties called?
+//! The names of the properties.
 //!
 //! Violations, scenario files and the page use these names.
 
@@ -16,7 +16,7 @@ pub const LEADER_COMPLETENESS: &str = "Leader completeness";
 pub const STATE_MACHINE_SAFETY: &str = "State machine safety";
 /// A node believes committed only what the oracle counts as committed (§5.4.2).
 pub const COMMIT_IS_DECIDED: &str = "Commit is decided";
-/// What was once committed is never replaced by another commit.
+/// A committed entry is never replaced by another commit.
 pub const DECIDED_IS_FINAL: &str = "Decided is final";
 /// No store that still exists loses a committed entry that it held.
 pub const DURABILITY: &str = "Durability";
@@ -30,7 +30,7 @@ pub const AGREEMENT: &str = "Agreement";
 pub const VALIDITY: &str = "Validity";
 /// An honest node decides each index once, in order.
 pub const INTEGRITY: &str = "Integrity";
-/// Whom honest nodes record as convicted has lied.
+/// Honest nodes convict only nodes that have lied.
 pub const NO_HONEST_CONVICTED: &str = "No conviction of the honest";
 /// The clients' history has an order that a single store could have followed.
 pub const LINEARIZABILITY: &str = "Linearizability";
@@ -40,7 +40,7 @@ pub const LIVENESS: &str = "Liveness after calm";
 /// The liveness check needs a client request after the faults end.
 pub const SOMEBODY_ASKS: &str = "Somebody asks after calm";
 
-/// All of them, in the order of this file.
+/// All properties, in the order of this file.
 pub const ALL: [&str; 17] = [
     ELECTION_SAFETY,
     LEADER_APPEND_ONLY,
@@ -74,7 +74,7 @@ pub fn of(protocol: ProtocolName) -> &'static [&'static str] {
     quorumscope_core::with_protocols! { dispatch }
 }
 
-/// What [`RaftChecks`](super::RaftChecks) tests.
+/// The properties that [`RaftChecks`](super::RaftChecks) tests.
 pub(crate) const RAFT: &[&str] = &[
     ELECTION_SAFETY,
     LEADER_APPEND_ONLY,
@@ -88,7 +88,7 @@ pub(crate) const RAFT: &[&str] = &[
     LOG_TIME,
 ];
 
-/// What [`ByzantineChecks`](super::ByzantineChecks) tests.
+/// The properties that [`ByzantineChecks`](super::ByzantineChecks) tests.
 pub(crate) const BYZANTINE: &[&str] = &[
     STATE_MACHINE_SAFETY,
     COMMIT_IS_DECIDED,

@@ -1,4 +1,4 @@
-//! Do the five properties of the Raft paper's Figure 3 hold after each event?
+//! Checks the five properties of the Raft paper's Figure 3 after each event.
 //!
 //! Each property is checked where it can first break. Election Safety and Leader Completeness are checked when a node
 //! becomes leader, Leader Append-Only and Log Matching when a log changes. State Machine Safety is checked when a node
@@ -32,7 +32,7 @@ use super::property::{
 use super::{AfterStep, Checks, Stored};
 use crate::view::Violation;
 
-/// An entry as some log held it first.
+/// The first copy of an entry in any log.
 #[derive(Clone, Debug)]
 struct FirstCopy {
     entry: Arc<Entry>,
@@ -45,7 +45,7 @@ struct FirstCopy {
 #[derive(Clone, Debug)]
 pub struct RaftChecks {
     oracle: Oracle,
-    /// Who was elected in each term first.
+    /// The first leader of each term.
     leaders: LiteMap<Term, NodeId>,
     /// The term that a node leads.
     leading: LiteMap<NodeId, Term>,
@@ -173,7 +173,7 @@ impl Checks for RaftChecks {
     ) {
         let known = self.edges.remove(&node).filter(|shadow| shadow.is_before(through));
         let mut shadow = known.unwrap_or_else(|| Arc::new(Shadow::new(empty())));
-        // Where the oracle knows less than the edge, that is a finding of its own.
+        // If the oracle is behind the edge, another check reports it.
         if Arc::make_mut(&mut shadow).advance(self.oracle.decided(), through)
             && let Some(finding) = shadow.compare(node, state)
         {
@@ -236,7 +236,7 @@ impl RaftChecks {
         Some((LOG_MATCHING, format!("index {index} is {here} in the log of {node}, and {there} in that of {by}")))
     }
 
-    /// Log time after the entry's one predecessor, where some log held that one.
+    /// Checks an entry's log time against its predecessor's, if some log held the predecessor.
     fn log_time_after(&self, node: NodeId, entry: &Entry, before: Term) -> Option<Finding> {
         let earlier = self.seen.get(position(entry.index).checked_sub(1)?)?;
         let previous = earlier.iter().find(|seen| seen.entry.term == before)?.entry.log_time;

@@ -52,7 +52,7 @@ fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Me
     AfterStep { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
 }
 
-/// A cluster whose logs are told by their terms.
+/// A cluster whose logs are given as lists of terms.
 struct Story(RaftChecks);
 
 impl Story {

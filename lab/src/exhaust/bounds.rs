@@ -5,7 +5,7 @@
 use quorumscope_core::protocols::raft::{Config, Rule, RuleKind, Switches};
 use quorumscope_core::types::NodeId;
 
-/// The edges of a small world.
+/// The limits of an exhaustive search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
     /// How many nodes, all of them voters.
@@ -25,12 +25,12 @@ pub struct Bounds {
     pub pending: u8,
     /// At most this many entries in one append.
     pub batch: u8,
-    /// Guards that do not hold.
+    /// The disabled rules.
     pub rules_off: Vec<Rule>,
 }
 
 impl Default for Bounds {
-    /// What is explored within seconds.
+    /// Bounds that take seconds to explore.
     fn default() -> Self {
         let (nodes, terms, commands, crashes) = (3, 2, 1, 0);
         Self {
@@ -78,7 +78,7 @@ impl Bounds {
     }
 }
 
-/// Bounds that are none, or too wide to be kept in a state.
+/// A bound that is too low, or too high for a state to hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is {least} to {most}, and {found} was asked for")]
 pub struct BoundsError {
@@ -88,12 +88,12 @@ pub struct BoundsError {
     pub least: u8,
     /// The highest value that a state can hold.
     pub most: u8,
-    /// What was asked for.
+    /// The requested value.
     pub found: u8,
 }
 
 impl Bounds {
-    /// Refuses what cannot be explored.
+    /// Checks that every bound is in its range.
     ///
     /// # Errors
     /// The first bound that is out of its range.
@@ -113,8 +113,7 @@ impl Bounds {
         wrong.map_or(Ok(()), |(name, least, most, found)| Err(BoundsError { name, least, most, found }))
     }
 
-    /// The settings of the nodes. Leases, check-quorum, pre-vote and disks that hang rest on time, which these worlds do
-    /// not have.
+    /// The nodes' settings. Leases, check-quorum, pre-vote and hung disks need time, which the search does not model.
     pub(super) fn config(&self) -> Config<Switches> {
         let voters = (1..=u32::from(self.nodes)).map(NodeId).collect();
         let timeless = Switches::all_on().without(Rule::LeaderDiskWorks);
@@ -123,7 +122,7 @@ impl Bounds {
             pre_vote: false,
             check_quorum: false,
             max_entries_per_append: u32::from(self.batch),
-            // More could not be on its way anyway.
+            // A link cannot hold more anyway.
             max_entries_in_flight: u32::from(self.batch) * u32::from(self.in_flight),
             ..Config::new(voters, rules)
         }

@@ -1,4 +1,4 @@
-//! Do the five properties of the Raft paper's Figure 3 hold in a small world?
+//! Checks the five properties of the Raft paper's Figure 3 during the search.
 //!
 //! A state keeps only the history that the properties need: the terms in which a leader was elected, and the committed
 //! log. An entry counts as committed once a leader has counted a quorum for it or any node has applied it. This is the
@@ -11,10 +11,10 @@ use crate::check::property::{
     ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
 };
 
-/// A node stopped because an invariant of its own does not hold.
+/// A node stopped on a broken invariant.
 pub const OWN_INVARIANT: &str = "Own invariant";
 
-/// A contradiction: property and sentence.
+/// A violation: the property and a description.
 pub(super) type Finding = (&'static str, String);
 
 /// A committed entry, and the term in which it was committed.
@@ -24,10 +24,10 @@ pub(super) struct Committed {
     pub(super) in_term: u8,
 }
 
-/// What a state remembers of its past.
+/// The history that a state keeps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Past {
-    /// One bit a term in which a leader was elected.
+    /// One bit for each term that had a leader.
     pub(super) led: u8,
     pub(super) committed: Vec<Committed>,
 }
@@ -42,7 +42,7 @@ fn describe(entry: Brief) -> String {
 }
 
 impl Past {
-    /// What `outcome` adds at `node`, whose term is `term` and whose log is `log` now; or what contradicts it.
+    /// Adds the `outcome` of a step at `node`, which now has `term` and `log`. Returns a violation, if any.
     pub(super) fn add(&mut self, node: NodeId, term: u8, log: &[Brief], outcome: &Outcome) -> Option<Finding> {
         if let Some(fact) = outcome.broken {
             return Some((OWN_INVARIANT, format!("{node} stops: it does not hold that {fact}")));

@@ -60,7 +60,7 @@ impl Hasher for Hash128 {
     }
 }
 
-/// Numbers hashes from 0 on, in the order in which they came.
+/// Numbers hashes from 0, in insertion order.
 #[derive(Debug)]
 pub(super) struct Index {
     keys: Vec<u128>,
@@ -126,7 +126,7 @@ impl Index {
         }
     }
 
-    /// What it holds, in bytes.
+    /// The memory use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         (self.keys.capacity() * size_of::<u128>() + self.slots.capacity() * size_of::<u32>()) as u64
     }

@@ -5,7 +5,7 @@
 //!
 //! Two states are equal if their *projections* are: role, term, vote, leader, votes, progress, log, commit index,
 //! applied entries, disk, and the writes and messages that wait for the disk. The projection omits times, deadlines,
-//! generators, rounds, incarnations and what waits for clients. Tickets count from the last durable one. Without
+//! generators, rounds, incarnations and pending client requests. Tickets count from the last durable one. Without
 //! leases, check-quorum and pre-vote, the omitted fields affect no decision. A test checks that states with the same
 //! projection behave alike, however they were reached (`tests`).
 
@@ -21,7 +21,7 @@ use quorumscope_core::types::{ClientId, Incarnation, LogIndex, Mono, NodeId, Now
 
 use super::hash::Hash128;
 
-/// An entry as far as it counts: its term, and whose command it is.
+/// The parts of an entry that matter here: its term and its command's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Brief {
     pub(super) term: u8,
@@ -44,7 +44,7 @@ pub(super) fn small(number: u64) -> u8 {
     u8::try_from(number).unwrap_or(u8::MAX)
 }
 
-/// What can happen to a node.
+/// An input to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum NodeInput {
     /// Its timer fires.
@@ -61,16 +61,16 @@ pub(super) enum NodeInput {
     Receives { from: NodeId, message: Message },
 }
 
-/// When writes become durable.
+/// The disk model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disk {
-    /// Each before the node takes its next input, unless the node crashes after this many of them.
+    /// Each write completes before the next input, unless the node crashes after `cut` writes.
     Lockstep { cut: Option<u8> },
-    /// Each by a happening of its own.
+    /// Each write completes in a step of its own.
     Overlapping,
 }
 
-/// A write that waits for the disk, and what the node remembers of it.
+/// A pending write, and the node's term and last entry when it began.
 #[derive(Clone, Debug)]
 struct Pending {
     write: Write<HardState>,
@@ -99,16 +99,16 @@ pub(super) struct Local {
     mono: Mono,
 }
 
-/// What followed, as far as others see it or a property speaks of it.
+/// The effects of an input that other nodes or the properties can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outcome {
     /// Messages that left.
     pub(super) sends: Vec<(NodeId, Message)>,
     /// It was elected in this term.
     pub(super) elected: Option<u8>,
-    /// As a leader it counted these as committed.
+    /// The entries that it committed as leader.
     pub(super) committed: Vec<(LogIndex, Brief)>,
-    /// It applied these.
+    /// The entries that it applied.
     pub(super) applied: Vec<(LogIndex, Brief)>,
     /// It led, and removed entries of its own log from this index on.
     pub(super) overwrote: Option<LogIndex>,
@@ -127,7 +127,7 @@ impl Local {
     fn start(config: &Config<Switches>, node: NodeId, mut image: DiskImage<HardState>, mono: Mono) -> Self {
         image.incarnation = Incarnation(image.incarnation.0 + 1);
         let now = Now { mono, wall: Wall(0) };
-        // Bounds give settings that can work; to check them anew in each state takes time.
+        // Valid bounds give valid settings, and checking them again in each state would be slow.
         let raft = Protocol::recover(config, node, &image, u64::from(node.0), now);
         let (writes, waiting) = (VecDeque::new(), Vec::new());
         Self { raft, image, writes, durable: 0, waiting, apply_asked: LogIndex::ZERO, mono }
@@ -143,8 +143,8 @@ impl Local {
         self.raft.log().iter().map(|entry| Brief::of(entry)).collect()
     }
 
-    /// The node after `what`, and what followed. A disk in lockstep finishes every write before anything else
-    /// happens; with a `cut` the node crashes after so many of them, before the next one is on the disk.
+    /// The node's state after the input `what`, and the outcome. A disk in lockstep finishes every write first; with a
+    /// `cut`, the node crashes after that many writes.
     pub(super) fn after(&self, config: &Config<Switches>, what: &NodeInput, disk: Disk) -> (Self, Outcome) {
         let (mut next, mut outcome) = self.happens(config, what);
         let Disk::Lockstep { cut } = disk else { return (next, outcome) };
@@ -244,7 +244,7 @@ impl Local {
                     applied = Some(through);
                 }
                 Effect::Broken(fact) => outcome.broken = outcome.broken.or(Some(fact)),
-                // Clients are not looked at, snapshots and reads are not asked for.
+                // The search ignores clients and never requests snapshots or reads.
                 Effect::Answer { .. }
                 | Effect::AnswerOperator(_)
                 | Effect::Snapshot { .. }
@@ -259,14 +259,14 @@ impl Local {
         }
     }
 
-    /// A message waits for a write. A second copy of what waits already would only be lost on the way.
+    /// Holds a message until its write is durable. Drops a duplicate, which the link would lose anyway.
     fn hold(&mut self, waiting: Waiting) {
         if !self.waiting.contains(&waiting) {
             self.waiting.push(waiting);
         }
     }
 
-    /// The hash of its projection, with the nodes called by other names: `names` holds the new name of each node.
+    /// The hash of its projection after renaming: `names` holds each node's new name.
     pub(super) fn projection(&self, status: &NodeStatus, names: &[u8]) -> u128 {
         let name = |node: NodeId| usize::try_from(node.0 - 1).ok().and_then(|at| names.get(at)).map_or(0, |n| n + 1);
         let name_of = |node: Option<NodeId>| u64::from(node.map_or(0, name));
@@ -329,7 +329,7 @@ impl Outcome {
     }
 }
 
-/// Rounds serve leases and reads, which these worlds do not have.
+/// Clears the round. Rounds serve leases and reads, which the search does not model.
 fn without_round(mut message: Message) -> Message {
     match &mut message {
         Message::AppendEntries(append) => append.round = 0,

@@ -8,8 +8,8 @@
 //! consists of nodes with their disks (`local`) and messages in flight (`cluster`). `moves` encodes each transition as
 //! a number.
 //!
-//! Left out: leases, check-quorum and pre-vote, which rest on time; reads,
-//! transfers, snapshots and changes of members. Messages are delivered once.
+//! Left out: leases, check-quorum and pre-vote, which need time; reads, transfers, snapshots and membership changes.
+//! Messages are delivered once.
 
 mod bounds;
 mod check;

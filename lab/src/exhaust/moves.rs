@@ -5,7 +5,7 @@
 
 use super::local::small;
 
-/// How one world came from another.
+/// A transition between two states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Move {
     /// The position of the node.
@@ -15,7 +15,7 @@ pub(super) struct Move {
     pub(super) slot: Option<u8>,
 }
 
-/// A happening as a number among few, so that its outcome is found.
+/// A node's input, packed into a number for the lookup of its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Act(pub(super) u32);
 
@@ -36,12 +36,12 @@ impl Act {
         Self(5 | u32::from(from) << 3 | message << 9)
     }
 
-    /// The same, and then a crash with this many of its writes on the disk. No step writes more than a few times.
+    /// This input, followed by a crash once `after` writes are durable. No step writes more than a few times.
     pub(super) fn cut(self, after: u8) -> Self {
         Self(self.0 | u32::from(after + 1) << 6)
     }
 
-    /// With how many of its writes on the disk it ends in a crash, where it does.
+    /// The number of writes that are durable before the crash, if the step ends in one.
     pub(super) fn cut_after(self) -> Option<u8> {
         small(u64::from(self.0 >> 6 & 7)).checked_sub(1)
     }
@@ -51,7 +51,7 @@ impl Act {
     }
 }
 
-/// What is used up of the bounds, and the terms that had a leader.
+/// The used part of the bounds, and the terms that had a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Used {
     pub(super) crashes: u8,

@@ -11,7 +11,7 @@ use super::hash::Index;
 use super::moves::Move;
 use super::tell;
 
-/// How far a search is.
+/// The status of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SearchStatus {
     /// There is more to explore.
@@ -22,33 +22,33 @@ pub enum SearchStatus {
     Violated,
 }
 
-/// What was seen so far.
+/// The statistics of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figures {
     /// Different states.
     pub states: u64,
-    /// Steps from one state to another, those to states that were known included.
+    /// Transitions taken, including those to known states.
     pub transitions: u64,
     /// All states up to this many steps from the first were explored.
     pub depth: u64,
-    /// States of the deepest level that wait to be explored, and those found behind them.
+    /// Unexplored states of the current level and the next.
     pub waiting: u64,
     /// Different states of a single node.
     pub node_states: u64,
     /// Different steps of a single node.
     pub node_steps: u64,
-    /// About how much memory all of it takes.
+    /// The approximate memory use.
     pub bytes: u64,
 }
 
-/// The shortest way to a broken property.
+/// A shortest path to a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
     /// Which property.
     pub property: &'static str,
-    /// What contradicts it.
+    /// A description of the violation.
     pub detail: String,
-    /// What happens, step by step.
+    /// The steps, as text.
     pub steps: Vec<String>,
 }
 
@@ -56,7 +56,7 @@ pub struct Counterexample {
 pub struct Search {
     model: Model,
     seen: Index,
-    /// Where each state was reached from first.
+    /// The first predecessor of each state.
     parents: Vec<u32>,
     /// The states of this level that are still to be explored, and their numbers.
     level: Vec<u32>,
@@ -98,7 +98,7 @@ impl Search {
         })
     }
 
-    /// Explores the larger worlds in which messages that do nothing any more stay on their way.
+    /// Keeps idle messages in flight, which enlarges the state space.
     #[cfg(test)]
     pub(super) fn keep_idle_messages(&mut self) {
         self.model.keeps_idle = true;
@@ -151,7 +151,7 @@ impl Search {
         }
     }
 
-    /// What was seen so far.
+    /// The statistics so far.
     #[must_use]
     pub fn figures(&self) -> Figures {
         let (node_states, node_steps) = self.model.kept();
@@ -177,7 +177,7 @@ impl Search {
         &self.model.bounds
     }
 
-    /// The way to the violation that was found.
+    /// The path to the violation, if one was found.
     pub fn counterexample(&mut self) -> Option<Counterexample> {
         let (last, step, (property, detail)) = self.found.clone()?;
         let mut keys = Vec::new();
@@ -191,7 +191,7 @@ impl Search {
         for key in keys.into_iter().rev() {
             self.model.successors(&state, &mut next);
             let width = self.model.width();
-            // The search took the first of them, so this is the state that it went on from.
+            // The search expanded the first successor with this key, so take the same one.
             let position = next.states.chunks_exact(width).position(|next| self.model.key(next) == key)?;
             let after = next.states[position * width..(position + 1) * width].to_vec();
             steps.push(tell::step(&self.model, &state, next.moves[position], &after));

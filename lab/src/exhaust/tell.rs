@@ -1,8 +1,7 @@
 //! Counterexamples as text.
 //!
-//! One line a step: what happens to which node, what it becomes, and what it
-//! sends. An entry is written as its term, with the number of its command behind
-//! it (`t2#1`); without one it is a no-op.
+//! Each step is one line: the node, its input, its new state and its messages. An entry is written as its term and its
+//! command's number (`t2#1`); a no-op has no number.
 
 use std::fmt::Write as _;
 
@@ -16,7 +15,7 @@ use super::cluster::Model;
 use super::local::{Brief, Local, NodeInput};
 use super::moves::Move;
 
-/// One step between two worlds.
+/// Describes one step between two states.
 pub(super) fn step(model: &Model, before: &[u32], taken: Move, after: &[u32]) -> String {
     let mut text = happens(model, before, taken);
     let node = usize::from(taken.node);
@@ -85,7 +84,7 @@ fn happens_first(model: &Model, before: &[u32], taken: Move) -> String {
     }
 }
 
-/// What of a node is different now.
+/// Appends the changes in a node's state to `text`.
 fn change(was: &Local, is: &Local, text: &mut String) {
     let (before, now) = (was.raft.status(), is.raft.status());
     if (before.role, before.term) != (now.role, now.term) {

@@ -1,4 +1,4 @@
-//! What an exhaustive search must find, and why it may be believed where it finds nothing.
+//! Tests that the search finds known violations, and that its reductions are sound.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ fn finish(search: &mut Search) -> SearchStatus {
     }
 }
 
-/// Worlds that are seen to the end within seconds.
+/// Bounds that take seconds to exhaust.
 fn small_worlds() -> [Bounds; 4] {
     let small = Bounds { terms: 1, commands: 0, ..Bounds::default() };
     [
@@ -34,7 +34,7 @@ fn small_worlds() -> [Bounds; 4] {
     ]
 }
 
-/// Each rule in the smallest world in which its absence shows, what breaks, and after how many steps.
+/// For each disabled rule: the smallest bounds that expose it, the broken property, and the number of steps.
 fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
     let small = |rule| Bounds { terms: 1, commands: 0, rules_off: vec![rule], ..Bounds::default() };
     let two = |rule| Bounds { terms: 2, commands: 1, ..small(rule) };
@@ -84,7 +84,7 @@ fn figure_8_is_found_within_four_terms() {
     assert_eq!((found.property, found.steps.len()), (LEADER_COMPLETENESS, 18), "{found:#?}");
 }
 
-/// Messages that are forgotten because they do nothing would not have led anywhere else, nor there any sooner.
+/// Dropping idle messages neither hides a violation nor lengthens the path to it.
 #[test]
 fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
     for (bounds, property, steps) in broken_worlds() {
@@ -99,8 +99,7 @@ fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
     assert_eq!(finish(&mut search), SearchStatus::Exhausted);
 }
 
-/// Two worlds with one key are the same up to the nodes' names, so their futures are: the names, and everything
-/// that the key leaves out, decide nothing.
+/// States with one key have the same successors: node names and the fields that the key omits decide nothing.
 #[test]
 fn worlds_with_one_key_have_the_same_futures() {
     let bounds = Bounds { terms: 3, commands: 1, crashes: 1, pending: 2, in_flight: 2, ..Bounds::default() };
@@ -137,8 +136,8 @@ fn worlds_with_one_key_have_the_same_futures() {
     assert!(renamed > 1_000, "only {renamed} pairs were different");
 }
 
-/// What a node's projection leaves out decides nothing: nodes that are alike to it, reached in different ways, do
-/// the same whatever happens next.
+/// The fields that a projection omits decide nothing: nodes with one projection react alike to every input, however
+/// they were reached.
 #[test]
 fn nodes_with_one_projection_behave_alike() {
     let config = Bounds { terms: 3, ..Bounds::default() }.config();
@@ -185,7 +184,7 @@ fn nodes_with_one_projection_behave_alike() {
     assert!(compared > 10_000, "only {compared} were compared");
 }
 
-/// Some of what can happen to a node, within three terms and two commands.
+/// A sample of a node's possible inputs, within three terms and two commands.
 fn happenings(local: &Local, messages: &[Vec<Message>; 3], rng: &mut Rng) -> Vec<NodeInput> {
     let node = local.raft.id();
     let leads = local.raft.role() == Role::Leader;

@@ -15,7 +15,7 @@ use crate::scenario::profile::{Liars, Plan, Profile};
 /// A sync that takes longer than a round of messages.
 pub(crate) const SLOW_DISK: (Span, Span) = (Span::from_millis(10), Span::from_millis(50));
 
-/// The plan of the runs that hunt for the absence of `rule`.
+/// The fault plan that hunts for the absence of `rule`.
 #[must_use]
 pub fn plan(rule: Rule) -> Plan {
     Settings::default().sweep(ProtocolName::of_rule(rule)).hunt(rule)
@@ -107,8 +107,8 @@ mod tests {
     use crate::explore::explore;
     use crate::scenario::profile::{SHORTEST_RUN, generate};
 
-    /// What it finds for a safety rule is no lack of progress: it may switch off what that rests on, such as the
-    /// pre-vote that keeps nodes from disturbing after they were removed.
+    /// The hunt for a safety rule may lose progress, because it may switch off rules that liveness needs, such as the
+    /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
     fn every_hunt_can_run_and_finds_nothing_while_its_rule_is_on() {
         for rule in ProtocolName::switchable() {

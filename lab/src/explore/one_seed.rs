@@ -16,9 +16,9 @@ use crate::view::Violation;
 /// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Properties that were broken, in the order in which they were seen.
+    /// The violations, in the order found.
     pub violations: Vec<Violation>,
-    /// Whether the search for an order of the clients' operations ended without an answer.
+    /// Whether the linearizability search ran out of budget.
     pub undecided: bool,
     /// How many events happened.
     pub events: u64,
@@ -28,18 +28,18 @@ pub struct Outcome {
     pub committed: u64,
     /// The digest of the run.
     pub digest: Digest,
-    /// What the run exercised.
+    /// The run's coverage.
     pub coverage: Coverage,
     /// The faults still active at the liveness deadline; `None` if liveness was not checked.
     pub in_calm: Option<ActiveFaults>,
 }
 
-/// What went wrong first.
+/// The first violation of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// Which property.
     pub property: String,
-    /// When.
+    /// The time of the violation.
     pub at: Time,
 }
 
@@ -77,7 +77,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     {
         run.run_until(calm.deadline());
         in_calm = Some(run.simulation().active_faults());
-        // Leadership may be on its way from one node to the next at that very instant.
+        // A leadership transfer may be in progress at the deadline.
         let goes_on = !run.finished();
         if let Some(hand_over) = calm.hand_over {
             let handed_over = calm.deadline() + hand_over;
@@ -99,7 +99,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         Verdict::Undecided => undecided = true,
     }
     let mut violations = simulation.violations().to_vec();
-    // A step that a broken node makes impossible is no finding of its own.
+    // After a violation, a step that cannot be carried out is not a separate finding.
     if let Some(error) = run.error().filter(|_| violations.is_empty()) {
         at_the_end.push(Violation { at: now, node: None, property: UNPLAYABLE.into(), detail: error.to_string() });
     }

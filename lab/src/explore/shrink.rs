@@ -1,4 +1,4 @@
-//! Which is the shortest scenario that still breaks the same property?
+//! Shrinks a scenario while it still breaks the same property.
 //!
 //! Steps are dropped in halves, quarters and so on down to one, then in pairs (a crash goes with its restart), clients
 //! and their operations are reduced, and what happens after the violation is cut off. A candidate counts only if all
@@ -12,7 +12,7 @@ use crate::check::property;
 use crate::scenario::Scenario;
 use crate::sim::ActiveFaults;
 
-/// Most runs that one shrinking may take.
+/// The most runs that one shrink may take.
 const MAX_RUNS: u32 = 1_000;
 
 /// A shrunken scenario.
@@ -53,7 +53,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Takes the candidate where it breaks the same property.
+    /// Accepts the candidate if it breaks the same property.
     fn takes(&mut self, candidate: Scenario) -> bool {
         if self.runs >= MAX_RUNS || candidate == self.best {
             return false;
@@ -69,7 +69,7 @@ impl Search<'_> {
         counts
     }
 
-    /// Ends the run right after the violation. What is judged at the end of a run keeps its time.
+    /// Ends the run right after the violation, unless the property is checked at the end of the run.
     fn cut_tail(&mut self) {
         if [property::LIVENESS, property::SOMEBODY_ASKS, property::LINEARIZABILITY].contains(&self.property) {
             return;
@@ -192,7 +192,7 @@ mod tests {
         assert!(!explore(&sound).expect("it can run").breaks(property::LIVENESS), "{}", shrunk.to_toml());
     }
 
-    /// Where the step is dropped that mends the client's links, nothing is answered either, and the rule has no part in it.
+    /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
     #[test]
     fn a_shrunken_run_without_progress_is_one_whose_faults_are_over() {
         let witness = include_str!("../../../tests/scenarios/witness/hotstuff-timeout-certificates.toml");

@@ -1,4 +1,4 @@
-//! Which faults have not ended yet?
+//! The faults that have not ended yet.
 //!
 //! Liveness assumes that messages arrive in time and that crashed nodes have restarted. A shrunken run shows a liveness
 //! failure only if it leaves no more faults active than the original run.

@@ -1,4 +1,4 @@
-//! How does one world run every protocol?
+//! One world for every protocol.
 //!
 //! [`AnyProtocol`] dispatches to the protocols of the registry, so the simulator is compiled once for all of them. Each
 //! step pays a few moves of messages. Messages and hard states hash as the protocol's own, so the dispatch does not
@@ -24,15 +24,15 @@ use super::subject::{Routing, Subject};
 use crate::adversary::{Attacker, Deceive, Memory, Trick};
 use crate::check::Checks;
 
-/// A protocol that is one of the list.
+/// A protocol of the registry.
 trait Listed: Subject {
-    /// Its message; `None` for one of another protocol, which no node of its cluster sends.
+    /// Unwraps a message; `None` if it belongs to another protocol, which no node of the cluster sends.
     fn own(message: AnyMessage) -> Option<Self::Message>;
 
-    /// The same, to look at.
+    /// Like `own`, by reference.
     fn seen(message: &AnyMessage) -> Option<&Self::Message>;
 
-    /// Its hard state; `None` where nothing was written yet.
+    /// Unwraps a hard state; `None` if nothing was written yet.
     fn held(hard: &AnyHard) -> Option<&Self::Hard>;
 }
 
@@ -71,7 +71,7 @@ fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
     Write { ticket, hard: hard.map(Into::into), truncate, append, snapshot, compact }
 }
 
-/// What a liar remembers, as its protocol's own.
+/// A liar's memory, with the message type of its protocol.
 struct TypedMemory<'a, P>(&'a dyn Memory<AnyMessage>, PhantomData<P>);
 
 impl<P: Listed> Memory<P::Message> for TypedMemory<'_, P> {
@@ -80,7 +80,7 @@ impl<P: Listed> Memory<P::Message> for TypedMemory<'_, P> {
     }
 }
 
-/// Lets the protocol itself make a lie of its own message, with the same draws.
+/// Runs `make` with an attacker of the concrete protocol, which shares the random generator.
 fn with_own<P: Listed, T>(
     config: &P::Config,
     attacker: &mut Attacker<'_, AnyProtocol>,
@@ -90,7 +90,7 @@ fn with_own<P: Listed, T>(
     make(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
 }
 
-/// Makes one protocol of those that are listed: the name of the variant, in messages and hard states too, and the type.
+/// Defines the enums over the protocols. Each is given by its variant (also in messages and hard states) and its type.
 macro_rules! one_of {
     ($($name:ident: $protocol:ty),+ $(,)?) => {
         /// Any protocol.
@@ -99,7 +99,7 @@ macro_rules! one_of {
             $($name(Box<$protocol>),)+
         }
 
-        /// Its settings; all nodes of a run have the same.
+        /// The protocol's configuration; all nodes of a run have the same.
         #[derive(Clone, Debug)]
         pub(crate) enum AnyConfig {
             $($name(<$protocol as Protocol>::Config),)+

@@ -31,7 +31,7 @@ pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
 /// How many requests that were answered early a client remembers.
 const MAX_EARLY: usize = 256;
 
-/// What a request waits for.
+/// The event that a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waits {
     /// An answer.
@@ -49,25 +49,25 @@ pub(crate) struct Outstanding {
     pub(crate) number: RequestNumber,
     /// The operation; `None` opens the session.
     pub(crate) operation: Option<AnyCommand>,
-    /// How it is read beside the log; `None` where it goes through the log.
+    /// The read mode; `None` if it goes through the log.
     pub(crate) how: Option<ReadHow>,
     /// Whether it may be answered before a quorum has it.
     pub(crate) class: Class,
-    /// As bytes for the log, or for the state machine where it is read beside the log.
+    /// The encoded log payload, or the encoded query if the read bypasses the log.
     pub(crate) payload: Bytes,
-    /// As people read it.
+    /// The operation as text.
     pub(crate) text: Arc<str>,
     /// How often it was sent.
     pub(crate) attempt: u32,
-    /// Where it was last sent.
+    /// The node it was last sent to.
     pub(crate) to: NodeId,
-    /// Whether every try so far was surely refused, but for the one that is under way.
+    /// Whether every attempt before the current one was definitely refused.
     pub(crate) refused_so_far: bool,
-    /// What replicas that answer for themselves have told so far.
+    /// The replicas' signed replies so far.
     pub(crate) replies: Replies,
-    /// What it waits for.
+    /// The event that it waits for.
     pub(crate) waits: Waits,
-    /// The event that ends the waiting.
+    /// The stamp of its timer event.
     pub(crate) stamp: u64,
     /// Whether the workload waits for it.
     pub(crate) of_workload: bool,
@@ -78,11 +78,11 @@ pub(crate) struct Outstanding {
 pub(crate) struct Wish {
     /// The operation.
     pub(crate) operation: AnyCommand,
-    /// How it is read beside the log; `None` where it goes through the log.
+    /// The read mode; `None` if it goes through the log.
     pub(crate) how: Option<ReadHow>,
-    /// Where to send it first.
+    /// The node to try first.
     pub(crate) to: Option<NodeId>,
-    /// Whether it may be answered before a quorum has it; `None` for what the client writes otherwise.
+    /// Whether it may be answered before a quorum has it; `None` for the client's default.
     pub(crate) class: Option<Class>,
     /// Whether the workload waits for it.
     pub(crate) of_workload: bool,
@@ -93,19 +93,19 @@ pub(crate) struct Wish {
 pub(crate) struct Client {
     /// Its settings.
     pub(crate) setup: ClientSetup,
-    /// Its own chance.
+    /// Its random generator.
     pub(crate) rng: Rng,
-    /// Where it sends next.
+    /// The presumed leader, which gets the next request.
     pub(crate) believed: NodeId,
     /// Whether its session is open.
     pub(crate) open: bool,
-    /// The request that opens or opened its session: what has a lower number belongs to one that is gone.
+    /// The request that opens or opened its session. Lower numbers belong to earlier sessions.
     pub(crate) session: RequestNumber,
-    /// The entry that opened it, which is its name.
+    /// The index of the entry that opened the session, which is the session's id.
     pub(crate) opened: LogIndex,
     /// The number of its last request.
     pub(crate) last: RequestNumber,
-    /// What it last did, as recorded: the cause of what it does of its own accord.
+    /// The record of its last action, which is the cause of its next timeout or operation.
     pub(crate) acted: Option<RecordId>,
     /// Requests without a known outcome, oldest first.
     pub(crate) outstanding: Vec<Outstanding>,
@@ -115,7 +115,7 @@ pub(crate) struct Client {
     pub(crate) left: u32,
     /// The event that starts the next operation of the workload.
     pub(crate) think: u64,
-    /// What people see of it.
+    /// Its operations, for display.
     pub(crate) view: ClientView,
     /// The versions that it learned from answers, by name.
     pub(crate) versions: LiteMap<String, u64>,
@@ -148,7 +148,7 @@ impl Client {
         RequestNumber(oldest.saturating_sub(1))
     }
 
-    /// Makes a request of an operation, or of the wish for a session. It is not sent yet.
+    /// Creates a request without sending it. Without an operation, the request opens a session.
     pub(crate) fn begin(
         &mut self,
         operation: Option<AnyCommand>,
@@ -193,15 +193,14 @@ impl Client {
         self.outstanding.iter_mut().find(|request| request.number == number)
     }
 
-    /// Other nodes vote now: what replicas told so far does not count with what these tell.
+    /// Discards the replies so far after the voters changed: replies of different epochs do not add up.
     pub(crate) fn forget_replies(&mut self) {
         for open in &mut self.outstanding {
             open.replies = Replies::default();
         }
     }
 
-    /// Forgets the oldest requests that were answered early, beyond as many as a person would look at: their results
-    /// may never come.
+    /// Drops the oldest early-answered requests beyond `MAX_EARLY`, because their results may never come.
     pub(crate) fn forget_early(&mut self) {
         let early = |request: &Outstanding| request.waits == Waits::Result;
         let mut surplus = self.outstanding.iter().filter(|request| early(request)).count();
@@ -219,7 +218,7 @@ impl Client {
     }
 }
 
-/// A read beside the log, as people read it.
+/// The text of a read that bypasses the log.
 fn read_text(operation: &AnyCommand, how: ReadHow) -> String {
     match how {
         ReadHow::Index => format!("{operation} (read index)"),
@@ -261,7 +260,7 @@ pub(crate) fn see_heard(seen: &mut OperationView, word: Heard) {
     }
 }
 
-/// Notes a request as sent, for people.
+/// Records a sent request for display.
 pub(crate) fn see_asked(view: &mut ClientView, seen: OperationView) {
     if let Some(known) = view.operations.iter_mut().rev().find(|operation| operation.number == seen.number) {
         known.attempts = seen.attempts;

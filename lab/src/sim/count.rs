@@ -1,4 +1,4 @@
-//! What did this event, message or entry exercise?
+//! Counts the coverage of events, messages and entries.
 //!
 //! Counting does not affect the run. `coverage` lists the counters.
 
@@ -17,7 +17,7 @@ use super::world::World;
 use crate::protocols;
 
 impl Coverage {
-    /// A node noted this.
+    /// Counts an event that a node noted.
     pub(crate) fn noted(&mut self, event: &Event) {
         macro_rules! dispatch {
             ($($variant:ident $module:ident,)+) => {
@@ -41,13 +41,13 @@ impl Coverage {
 }
 
 impl<P: Subject> World<P> {
-    /// Whether this node is the first to apply an entry. Who holds a part of the state cannot say what it did.
+    /// Whether this node is the first to apply an entry. An edge never is, because its state is partial.
     pub(crate) fn is_first_applied(&self, index: usize, entry: &Entry) -> bool {
         let whole = self.nodes.get(index).is_some_and(|node| node.machine.subscription().is_none());
         whole && entry.index > self.counted
     }
 
-    /// Counts what an entry expires, just before the first node applies it.
+    /// Counts the values and sessions that an entry expires, just before the first node applies it.
     pub(crate) fn count_expiries(&mut self, index: usize, entry: &Entry) {
         let Some(node) = self.nodes.get(index) else { return };
         let due = |at: Option<_>| at.is_some_and(|at| at <= entry.log_time);

@@ -1,4 +1,4 @@
-//! What did a run exercise?
+//! The coverage of a run.
 //!
 //! Named counters. A sweep of runs whose counter stays at zero has not tested
 //! what it claims to test.
@@ -56,7 +56,7 @@ counters! {
     dropped = "messages dropped",
     /// Second copies of messages.
     duplicated = "messages duplicated",
-    /// Messages that arrived after one that was sent later on the same link.
+    /// Messages overtaken on their link.
     reordered = "messages reordered",
     /// Messages that arrived.
     delivered = "messages delivered",
@@ -68,13 +68,13 @@ counters! {
     clock_faults = "clock faults",
     /// Disks set to another latency.
     disk_faults = "disk faults",
-    /// Of them, those that made a disk hang.
+    /// Disk faults that made a disk hang.
     hung_disks = "disks hung",
     /// Times that a node left leadership to others because its disk hung.
     left_to_others = "leadership left for a hung disk",
     /// Completed syncs.
     syncs = "syncs",
-    /// Nodes that asked whether they could win.
+    /// Pre-vote campaigns.
     pre_votes = "pre-votes",
     /// Nodes that became candidates for a term.
     elections = "elections",
@@ -82,7 +82,7 @@ counters! {
     leaders = "leaders elected",
     /// Entries that the oracle counts as committed.
     commits = "commits",
-    /// Contradictions that nodes found in what others said.
+    /// Evidence that nodes found in other nodes' statements.
     evidence_found = "evidence found",
     /// Evidence that nodes got from others.
     evidence_heard = "evidence heard",
@@ -92,9 +92,9 @@ counters! {
     convictions = "convictions applied",
     /// Commits that a leader knew of before its own disk had the entry.
     ahead_of_disk = "commits ahead of the leader's disk",
-    /// Entries that went in one message with others.
+    /// Entries sent in one message with others.
     batched = "entries sent in batches",
-    /// Messages that held as many entries as may be, and more were to go.
+    /// Appends that reached the entry limit while more entries waited.
     full_by_count = "appends full by count",
     /// Messages that could not hold the next entry's bytes.
     full_by_bytes = "appends full by bytes",
@@ -106,13 +106,13 @@ counters! {
     applied = "entries applied",
     /// Ticks, each counted once.
     ticks = "ticks",
-    /// Entries by whose log time values expired.
+    /// Entries whose log time expired values.
     values_expired = "values expired",
     /// Sessions that were idle for too long.
     sessions_expired = "sessions expired",
     /// Clients that opened another session because theirs was gone.
     sessions_reopened = "sessions opened again",
-    /// Commands that were in the log a second time and were answered from the session.
+    /// Repeated commands that the session answered.
     duplicates = "duplicates suppressed",
     /// Commands of the workflow.
     workflow_commands = "workflow commands",
@@ -122,13 +122,13 @@ counters! {
     operations_ok = "client operations ok",
     /// Operations that clients know refused.
     operations_failed = "client operations failed",
-    /// Operations that clients gave up without knowing.
+    /// Operations that clients gave up with an unknown outcome.
     operations_unknown = "client operations unknown",
     /// Requests sent again.
     retries = "client retries",
-    /// Learners that got a vote.
+    /// Learners promoted to voters.
     promoted = "learners promoted",
-    /// Leaders that a configuration takes the vote from.
+    /// Leaders that a configuration removed from the voters.
     leaders_removed = "leaders removed",
     /// Joint configurations.
     joint = "joint configurations",
@@ -136,7 +136,7 @@ counters! {
     replaced = "nodes replaced",
     /// Snapshots that nodes made of their own state.
     snapshots_taken = "snapshots taken",
-    /// Snapshots asked for because so many entries were applied.
+    /// Snapshots triggered by the number of applied entries.
     snapshots_by_entries = "snapshots by entries",
     /// Snapshots asked for because the log had grown.
     snapshots_by_bytes = "snapshots by bytes",
@@ -146,11 +146,11 @@ counters! {
     snapshot_parts = "snapshot parts sent",
     /// States restored from a leader's snapshot.
     snapshots_installed = "snapshots installed",
-    /// Transfers of a snapshot that went on after a loss.
+    /// Snapshot transfers resumed after a loss.
     transfers_resumed = "snapshot transfers resumed",
-    /// Transfers of a snapshot that another snapshot took the place of.
+    /// Snapshot transfers that another snapshot replaced.
     transfers_superseded = "snapshot transfers superseded",
-    /// Transfers of a snapshot that ended because its entries had come otherwise.
+    /// Snapshot transfers that ended because the follower got the entries another way.
     transfers_not_needed = "snapshot transfers not needed",
     /// Leaders that stepped down because they heard from no quorum.
     quorums_lost = "check-quorum step-downs",
@@ -170,7 +170,7 @@ counters! {
     observer_reads = "index reads at observers",
     /// Entries that edges applied.
     edge_entries = "entries at edges",
-    /// Of them, those whose body was left out.
+    /// Entries that edges applied without a body.
     bodies_left_out = "bodies left out",
     /// Appends that feeders sent for their leaders.
     relayed = "appends by feeders",
@@ -180,7 +180,7 @@ counters! {
     overloaded = "requests refused as overloaded",
     /// Times that a follower's window was full.
     windows_full = "windows full",
-    /// Requests that clients were told to be at one node, before a quorum had them.
+    /// Requests answered before a quorum had them.
     answered_early = "answered early",
     /// Early answers whose request counted as lost at that time.
     early_lost = "early answers lost",
@@ -202,45 +202,45 @@ counters! {
     late_votes = "votes counted out of timeouts",
     /// Views that replicas gave up.
     views_given_up = "views given up",
-    /// Quorums that gave a view up.
+    /// Quorums of timeouts for one view.
     timeout_certificates = "timeout certificates formed",
     /// Three certified blocks whose views do not follow each other.
     commits_held = "commits held for a missing view",
     /// Blocks fetched by hash.
     blocks_fetched = "blocks fetched",
-    /// Terms of the two rounds that replicas entered.
+    /// Terms that replicas entered in the two-round protocol.
     terms_entered = "terms entered",
-    /// Replicas that felt a low threat.
+    /// Changes to a low threat level.
     threat_low = "threat levels: low",
-    /// Replicas that felt a medium threat.
+    /// Changes to a medium threat level.
     threat_medium = "threat levels: medium",
-    /// Replicas that felt a high threat.
+    /// Changes to a high threat level.
     threat_high = "threat levels: high",
-    /// Replicas that knew of a liar.
+    /// Changes to a critical threat level.
     threat_critical = "threat levels: critical",
-    /// Replicas that said that they felt threatened.
+    /// Alarms that replicas raised.
     alarms = "alarms",
-    /// Replicas that ended their part in the two rounds.
+    /// Replicas that stopped the two-round protocol.
     stops = "stops",
-    /// Replicas that learnt what PBFT begins with.
+    /// Replicas that learned PBFT's initial state.
     openings = "openings decided",
-    /// Replicas that went over to PBFT.
+    /// Replicas that switched to PBFT.
     switches = "switches to PBFT",
-    /// Of them, those that waited for a later state, for what it begins with was gone.
+    /// Switches that waited for a later state, because PBFT's initial state was gone.
     rescues = "switches by a later state",
     /// Replicas that went back from PBFT to two rounds.
     returns = "returns to two rounds",
-    /// Batches that a replica got with a proof, for it had missed the votes.
+    /// Batches that a replica got with a proof, because it had missed the votes.
     caught_up = "batches caught up by proof",
-    /// Epochs that honest nodes began: changes of voters where nodes may lie.
+    /// Epochs that honest nodes began: changes of voters in Byzantine protocols.
     epochs = "changes of voters",
     /// Voters that began an epoch without its state.
     epochs_without_state = "epochs begun without the state",
     /// Nodes that lost their vote.
     retired = "voters retired",
-    /// Messages, requests and replies whose signatures did not hold.
+    /// Messages, requests and replies with invalid signatures.
     forged = "forged signatures refused",
-    /// Results that clients believed because f+1 replicas told them.
+    /// Results that clients accepted after f+1 matching replies.
     replies_believed = "results believed by equal replies",
     /// Nodes that began to lie.
     liars = "liars",

@@ -14,17 +14,17 @@ use super::subject::Subject;
 use super::world::World;
 
 impl<P: Subject> World<P> {
-    /// Who votes, as the directory says.
+    /// The voters in the directory.
     pub(crate) fn voters(&self) -> &[NodeId] {
         if self.epoch > 0 { &self.members.voters } else { P::voters(&self.config) }
     }
 
-    /// How many equal replies a client believes.
+    /// How many matching replies a client needs.
     pub(crate) fn believes(&self) -> u32 {
         Byzantine::of(self.voters(), false).one_honest()
     }
 
-    /// A node has made a step: where it is the first honest one in an epoch, the directory says so.
+    /// Updates the directory after a step, if the node is the first honest one in a new epoch.
     pub(crate) fn watch_epoch(&mut self, index: usize) {
         let Some(node) = self.nodes.get(index).filter(|node| node.liar.is_none()) else { return };
         let Some(protocol) = &node.protocol else { return };
@@ -41,7 +41,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Hands a node the operator's request, as that node would sign it for its epoch.
+    /// Signs the operator's request for the node's epoch and hands it to the node.
     pub(crate) fn change_voters(&mut self, index: usize, first: RecordId, epoch: u64, change: MembershipChange) {
         let Some(trust) = &self.trust else { return };
         self.changes += 1;
@@ -54,14 +54,14 @@ impl<P: Subject> World<P> {
     }
 }
 
-/// Whether a change can be asked for at all where voters change by epochs; else why not.
+/// Rejects a change that involves non-voters, which epochs do not support.
 pub(crate) fn is_of_voters(change: &MembershipChange) -> Result<(), String> {
     let MembershipChange { add, observe, edge, demote, .. } = change;
     let is = add.is_empty() && observe.is_empty() && edge.is_empty() && demote.is_empty();
     if is { Ok(()) } else { Err(InvalidChange::VotersOnly.to_string()) }
 }
 
-/// Whether this client is the operator, which hears of its changes by what becomes of them.
+/// Whether this client is the operator, which observes the results of its changes directly.
 pub(crate) fn is_operator(client: quorumscope_core::types::ClientId) -> bool {
     client == OPERATOR
 }

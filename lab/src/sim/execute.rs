@@ -22,7 +22,7 @@ use super::subject::Subject;
 use super::world::{PendingSnapshot, Waiting, World, number};
 use crate::view::Liveness;
 
-/// How long a node takes to make a snapshot beside its work.
+/// How long a background snapshot takes.
 const SNAPSHOT_TIME: Span = Span::from_millis(10);
 
 /// The prefix of each kind of item in the run's digest.
@@ -77,7 +77,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, Input::Written(ticket));
     }
 
-    /// Lets messages leave that waited for this write.
+    /// Sends the messages that waited for this write.
     fn release(&mut self, index: usize, durable: Ticket, cause: RecordId) {
         while let Some(node) = self.nodes.get_mut(index)
             && let Some(position) = node.waiting.iter().position(|waiting| waiting.after <= durable)
@@ -87,7 +87,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A message leaves its node; the promise is checked at the door.
+    /// Sends a message, and reports a violation if the write that it waits for is not durable.
     fn leave(
         &mut self,
         index: usize,
@@ -108,7 +108,7 @@ impl<P: Subject> World<P> {
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
     }
 
-    /// Gives a node one input and executes what follows, until nothing follows any more.
+    /// Gives a node one input, then every input that results from it, and executes the effects.
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
         let mut next = self.react(index, first, input, &mut effects);
@@ -119,7 +119,7 @@ impl<P: Subject> World<P> {
         self.after_step(index, first);
     }
 
-    /// Gives a node one input and executes what follows. Returns the input that follows from that.
+    /// Gives a node one input and executes the effects. Returns the resulting input, if any.
     fn react(
         &mut self,
         index: usize,
@@ -136,7 +136,7 @@ impl<P: Subject> World<P> {
         self.machine_news(index, first)
     }
 
-    /// Executes effects in order. Returns how far entries were applied, where some were, and what came of them.
+    /// Executes effects in order. If entries were applied, returns the last index and the results.
     fn execute(
         &mut self,
         index: usize,
@@ -228,7 +228,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Asks the state machine, which must have applied as far as the protocol says. False where the node had to stop.
+    /// Queries the state machine, which must have applied `wanted`. Returns false if the node halted.
     fn read(&mut self, index: usize, first: RecordId, request: ReadRequest, wanted: LogIndex, how: ReadHow) -> bool {
         (tag::READ, number(index), wanted).hash(&mut self.chain);
         how.hash(&mut self.chain);
@@ -289,7 +289,7 @@ impl<P: Subject> World<P> {
         node.disk.write(write, began);
     }
 
-    /// Applies entries from the node's own disk. False where the node had to stop.
+    /// Applies entries from the node's own disk. Returns false if the node halted.
     fn apply(
         &mut self,
         index: usize,
@@ -348,7 +348,7 @@ impl<P: Subject> World<P> {
         true
     }
 
-    /// Keeps the state as it is now; the node goes on while the snapshot is made.
+    /// Starts a background snapshot of the current state.
     fn begin_snapshot(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.making = Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
@@ -373,7 +373,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, Input::snapshot_taken(through, digest, data));
     }
 
-    /// Keeps the state as it is now; the part that an edge needs is made of it while the node goes on.
+    /// Starts a background projection of the current state for an edge.
     fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let making = PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
@@ -382,7 +382,7 @@ impl<P: Subject> World<P> {
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
-    /// The part of the node's state is made.
+    /// The node's projection for an edge is ready.
     pub(crate) fn on_projection_made(&mut self, index: usize) {
         let made = self.nodes.get_mut(index).and_then(|node| node.projecting.take());
         let Some((PendingSnapshot { index: through, machine, cause }, edge)) = made else { return };
@@ -396,7 +396,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, Input::Projected { index: through, digest, data });
     }
 
-    /// Puts the snapshot on the node's disk in the place of its state. False where the node had to stop.
+    /// Replaces the node's state with the snapshot on its disk. Returns false if the node halted.
     #[cold]
     pub(crate) fn restore(&mut self, index: usize, first: RecordId) -> bool {
         let mut machine = P::machine(&self.config, self.setup.machine);
@@ -435,7 +435,7 @@ impl<P: Subject> World<P> {
         self.violate(Some(index), Some(broke), "broken invariant", fact.into());
     }
 
-    /// What is due after each step: the deadline, the disk, the checkers, and the status for people.
+    /// Ends a step: starts a sync, sets the deadline, collects the checkers' findings and records the status.
     pub(crate) fn after_step(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         if node.liveness == Liveness::Up {

@@ -1,4 +1,4 @@
-//! Which logs, terms and votes can a Raft cluster begin with?
+//! The initial logs, terms and votes of a Raft cluster.
 //!
 //! The initial state must be reachable in correct Raft. Each entry is given by its term, and the logs must satisfy Log
 //! Matching (Raft paper, Figure 3). The checkers take this state as true. Entries are no-ops. Nodes have just started
@@ -19,30 +19,30 @@ use super::setup::NodeSetup;
 use super::subject::Subject;
 use super::world::World;
 
-/// Most entries that a log begins with: longer ones are written by a run.
+/// The longest initial log. A longer one must be written by a run.
 pub const MAX_GIVEN: usize = 1_000;
 
 /// Logs, terms or votes that no cluster can have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct InvalidStart {
-    /// The node that they are given for; `None` where it is about what is committed.
+    /// The node at fault; `None` if the error is about the committed index.
     pub node: Option<NodeId>,
-    /// What is wrong.
+    /// The reason.
     pub why: String,
 }
 
-/// Whether a run begins with anything else than empty stores.
+/// Whether any node has an initial state.
 fn is_given(own: &[NodeSetup]) -> bool {
     own.iter().any(|node| !node.log.is_empty() || node.term.is_some() || node.voted_for.is_some())
 }
 
-/// The highest term in any log: nodes that say no other are in it.
+/// The highest term in any log, which is each node's default term.
 fn highest(own: &[NodeSetup]) -> Term {
     own.iter().filter_map(|node| node.log.last()).max().copied().unwrap_or_default()
 }
 
-/// Refuses what cannot be.
+/// Rejects an unreachable initial state.
 pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -> Result<(), InvalidStart> {
     for (place, node) in own.iter().enumerate() {
         check_node(node).map_err(|why| InvalidStart { node: Some(node.node), why })?;
@@ -74,14 +74,14 @@ fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Resul
     }
 }
 
-/// Where each term begins in a log: the term, its first index, and the term before it.
+/// The start of each term in a log: the term, its first index, and the term before it.
 fn beginnings(log: &[Term]) -> impl Iterator<Item = (Term, u64, Term)> {
     let before = [Term(0)].into_iter().chain(log.iter().copied());
     let places = log.iter().copied().zip(before).zip(1..);
     places.filter(|((term, before), _)| term != before).map(|((term, before), index)| (term, index, before))
 }
 
-/// Two logs agree on where the leader of each term began to write.
+/// Two logs must agree on the start of each term.
 fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
     for (term, here, before) in beginnings(&one.log) {
         let Some((_, there, earlier)) = beginnings(&other.log).find(|(same, ..)| *same == term) else { continue };
@@ -129,7 +129,7 @@ fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidSt
     Ok(())
 }
 
-/// The first log that holds what a quorum holds at this index.
+/// The first node whose entry at this index is on a quorum.
 fn holder<'a>(own: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
     let same = |node: &NodeSetup, voter: NodeId| {
@@ -183,7 +183,7 @@ fn entry(index: u64, term: Term) -> Arc<Entry> {
 }
 
 impl<P: Subject> World<P> {
-    /// Puts on a node's disk what the run begins with. Returns the record that says so, or else the one `before`.
+    /// Writes the initial state to a node's disk. Returns its record, or `before` if none is given.
     pub(super) fn give(&mut self, index: usize, before: RecordId) -> RecordId {
         if !is_given(&self.setup.own) {
             return before;
@@ -216,7 +216,7 @@ impl<P: Subject> World<P> {
         })
     }
 
-    /// The checkers take what the run begins with for the truth.
+    /// Gives the initial state to the checkers, which take it as true.
     pub(super) fn watch_given(&mut self, began: RecordId) {
         if !self.checking || !is_given(&self.setup.own) {
             return;

@@ -1,4 +1,4 @@
-//! How does a liar's node differ from the others?
+//! The simulation of a Byzantine node.
 //!
 //! Its messages pass through its tricks and do not wait for the disk. Incoming messages may go to a twin's second copy.
 //! The checkers ignore its state. If an invariant breaks, it falls silent. `adversary` implements the tricks, and
@@ -21,7 +21,7 @@ use super::world::{Node, World, concern, number};
 use crate::adversary::{Copy, Liar, Outgoing, Trick};
 
 impl<P: Subject> Node<P> {
-    /// When it wants to be woken: either copy of a twin.
+    /// The node's next deadline; for a twin, the earlier one of its two copies.
     pub(super) fn wanted(&self) -> Option<Mono> {
         let own = self.protocol.as_ref().and_then(|protocol| protocol.next_deadline());
         let Some(liar) = &self.liar else { return own };
@@ -30,7 +30,7 @@ impl<P: Subject> Node<P> {
         own.into_iter().chain(second).min()
     }
 
-    /// Whether its protocol is not to be asked any more.
+    /// Whether it is a liar that broke an invariant and is no longer stepped.
     pub(super) fn is_broken_liar(&self) -> bool {
         self.liar.as_ref().is_some_and(|liar| liar.broken)
     }
@@ -42,7 +42,7 @@ impl<P: Subject> World<P> {
         self.nodes.get(index).is_some_and(|node| node.liar.is_some())
     }
 
-    /// Asks the liar in a node, and counts the tricks that it does.
+    /// Calls `ask` on the node's liar, if any, and counts the tricks that it uses.
     fn liar<T>(
         &mut self,
         index: usize,
@@ -53,7 +53,7 @@ impl<P: Subject> World<P> {
         Some(ask(liar, config, &mut |trick| coverage.lied(trick)))
     }
 
-    /// A liar's node starts, or begins to lie: the second copy of a twin starts from the disk of the first.
+    /// Resets a liar when its node starts or turns Byzantine. A twin's second copy starts from the first one's disk.
     pub(crate) fn start_liar(&mut self, index: usize) {
         let blank = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -74,7 +74,7 @@ impl<P: Subject> World<P> {
         liar.map(|liar| liar.broken = true).is_some()
     }
 
-    /// One of a liar's copies would say this.
+    /// Passes a message from one of a liar's copies through its tricks, and sends the result.
     #[cold]
     pub(super) fn say_as_liar(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
         let said = Outgoing { to, message, late: Span(0), second };
@@ -82,7 +82,7 @@ impl<P: Subject> World<P> {
         self.utter(index, first, saying.unwrap_or_default());
     }
 
-    /// These leave a liar.
+    /// Sends a liar's messages.
     fn utter(&mut self, index: usize, first: RecordId, saying: Vec<Outgoing<P::Message>>) {
         let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
         for Outgoing { to, message, late, second } in saying {
@@ -121,7 +121,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The second copy hears a message, where its signatures hold: it is an honest node.
+    /// Delivers a message to the second copy, which verifies signatures like an honest node.
     fn receive_second(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
         let mut claims = Vec::new();
         let copy = self.nodes.get(index).and_then(|node| node.liar.as_ref()?.copy.as_ref());
@@ -132,7 +132,7 @@ impl<P: Subject> World<P> {
         self.step_second(index, first, input);
     }
 
-    /// Gives the second copy of a twin an input, where there is one.
+    /// Gives an input to the node's second copy, if it has one.
     pub(super) fn step_second(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.clock.read(self.now);
@@ -151,7 +151,7 @@ impl<P: Subject> World<P> {
         self.arm(index);
     }
 
-    /// The node's clock has reached the deadline of one of its copies.
+    /// Wakes a twin's second copy if its deadline has passed.
     pub(super) fn wake_second(&mut self, index: usize, first: RecordId) {
         let now = self.now;
         let due = |node: &Node<P>| {
@@ -163,7 +163,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// What a client is told: the truth, unless a liar says otherwise.
+    /// The outcome to send to a client. A liar may falsify it.
     pub(super) fn told(&mut self, index: usize, outcome: Outcome) -> Outcome {
         let (Some(cluster), Outcome::Replied(reply)) = (self.trust.as_ref().map(|trust| trust.cluster()), &outcome)
         else {

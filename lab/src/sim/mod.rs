@@ -103,9 +103,9 @@ pub struct NodeFace<'a> {
     pub applied: LogIndex,
     /// Its state machine.
     pub machine: &'a Sessions<AnyMachine>,
-    /// What is durable of its log.
+    /// Its durable log.
     pub stored: &'a [Arc<Entry>],
-    /// The last entry that its newest durable snapshot holds; 0 where it has none.
+    /// The last index in its newest durable snapshot; 0 if it has none.
     pub snapshot: LogIndex,
 }
 
@@ -116,7 +116,7 @@ fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Trust>), SetupError> {
     Ok((setup.settings.of(setup.protocol).configure(setup), trust))
 }
 
-/// Does one thing to whichever world it is.
+/// Evaluates an expression on the world, whatever its type.
 macro_rules! world {
     ($self:ident, $world:ident => $do:expr) => {
         match &$self.0 {
@@ -180,7 +180,7 @@ impl Simulation {
         world!(self, world => world.now)
     }
 
-    /// What it started from.
+    /// The run's setup.
     #[must_use]
     pub fn setup(&self) -> &Setup {
         world!(self, world => &world.setup)
@@ -197,7 +197,7 @@ impl Simulation {
         world!(mut self, world => world.step())
     }
 
-    /// Lets every event before `limit` happen; time stays at the last one.
+    /// Processes all events before `limit`; time stays at the last one.
     pub(crate) fn run_events(&mut self, limit: Time) {
         world!(mut self, world => world.run_events(limit));
     }
@@ -259,13 +259,13 @@ impl Simulation {
         world!(self, world => &world.violations)
     }
 
-    /// What the run exercised so far.
+    /// The run's coverage so far.
     #[must_use]
     pub fn coverage(&self) -> &Coverage {
         world!(self, world => &world.coverage)
     }
 
-    /// What clients asked for and were told, for the linearizability check.
+    /// The clients' history, for the linearizability check.
     #[must_use]
     pub fn history(&self) -> &History {
         world!(self, world => &world.history)
@@ -283,7 +283,7 @@ impl Simulation {
         world!(self, world => world.clients.as_slice()).iter().flat_map(|client| &client.view.operations)
     }
 
-    /// What the oracle counts as committed: index to term.
+    /// The oracle's commits: index to term.
     #[must_use]
     pub fn decided(&self) -> &litemap::LiteMap<LogIndex, Term> {
         world!(self, world => &world.decided)

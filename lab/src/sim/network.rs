@@ -1,4 +1,4 @@
-//! Which message arrives, when, and how often?
+//! The simulated network.
 //!
 //! Links are directed, including those of clients. The network can drop, duplicate and reorder messages. Each message
 //! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone.
@@ -43,39 +43,39 @@ impl Default for Network {
     }
 }
 
-/// What a message carries.
+/// The payload of a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Packet<M> {
     /// Between nodes.
     Peer(M),
-    /// Of the second copy of a twin: only liars can tell.
+    /// From a twin's second copy. Only liars can tell it from `Peer`.
     Twin(M),
     /// From a client.
     Request {
         /// The command.
         proposal: Proposal,
-        /// As people read it.
+        /// The operation as text.
         text: Arc<str>,
     },
     /// From a client, under its signature.
     Signed {
         /// The commands.
         bundle: Arc<Bundle>,
-        /// As people read it.
+        /// The operation as text.
         text: Arc<str>,
     },
-    /// From a client, beside the log.
+    /// A client's read that bypasses the log.
     Read {
-        /// The question.
+        /// The query.
         request: ReadRequest,
-        /// As people read it.
+        /// The operation as text.
         text: Arc<str>,
     },
     /// To a client.
     Answer {
         /// The client's number.
         number: RequestNumber,
-        /// What.
+        /// The outcome.
         outcome: Outcome,
     },
 }
@@ -89,11 +89,11 @@ pub(crate) struct Flight<M> {
     pub(crate) number: u64,
     /// 0 for the first copy.
     pub(crate) copy: u32,
-    /// From.
+    /// The sender.
     pub(crate) from: Endpoint,
-    /// To.
+    /// The receiver.
     pub(crate) to: Endpoint,
-    /// What.
+    /// The payload.
     pub(crate) packet: Packet<M>,
     /// When it left.
     pub(crate) departed: Time,
@@ -110,7 +110,7 @@ pub(crate) struct Flight<M> {
 /// The state of the network.
 #[derive(Clone, Debug)]
 pub(crate) struct Links<M> {
-    /// Chances and latencies.
+    /// Latency, loss and duplication.
     pub(crate) conditions: Network,
     /// Nodes and their zones, sorted.
     zones: Vec<(NodeId, u32)>,
@@ -126,7 +126,7 @@ pub(crate) struct Links<M> {
     numbers: u64,
 }
 
-/// What the network decides when a message leaves.
+/// The network's decision about a departing message.
 pub(crate) enum Fate {
     /// The link is cut.
     Cut,
@@ -162,7 +162,7 @@ impl<M: Clone> Links<M> {
         self.cut_filter = self.cut.iter().fold(0, |filter, (from, to)| filter | link_bit(*from, *to));
     }
 
-    /// Decides about a message.
+    /// Decides the fate of a message.
     pub(crate) fn decide(&mut self, from: Endpoint, to: Endpoint) -> Fate {
         if self.is_cut(from, to) {
             return Fate::Cut;
@@ -199,7 +199,7 @@ impl<M: Clone> Links<M> {
         self.zones.get(at).map(|(_, zone)| *zone)
     }
 
-    /// All links have this latency from here on, those between zones too.
+    /// Sets the latency of all links, including those between zones.
     pub(crate) fn set_latency(&mut self, latency: (Span, Span)) {
         (self.conditions.latency, self.conditions.between) = (latency, Vec::new());
     }
@@ -254,7 +254,7 @@ impl<M: Clone> Links<M> {
         (0u32..).zip(&self.slots).filter_map(|(slot, flight)| Some((slot, flight.as_deref()?)))
     }
 
-    /// The copy of a message that "the message" means at `now`, by [`choose_copy`].
+    /// The slot of the copy that a message's id refers to at `now`, by [`choose_copy`].
     pub(crate) fn copy_meant(&self, id: RecordId, now: Time) -> Option<u32> {
         let copies = self.iter().filter(|(_, flight)| flight.id == id);
         choose_copy(now, copies.map(|(slot, flight)| (Some(flight.arrives), flight.copy, flight.held, slot)))
@@ -265,7 +265,7 @@ impl<M: Clone> Links<M> {
         self.iter().filter(|(_, flight)| flight.id == id).map(|(_, flight)| flight.copy + 1).max().unwrap_or(0)
     }
 
-    /// Lets two copies of one message change places: each takes the other's number and time.
+    /// Swaps the copy numbers and arrival times of two copies of one message.
     pub(crate) fn exchange(&mut self, one: u32, other: u32) {
         let Some((copy, arrives)) = self.get(one).map(|flight| (flight.copy, flight.arrives)) else { return };
         let Some(second) = self.get_mut(other) else { return };
@@ -276,8 +276,8 @@ impl<M: Clone> Links<M> {
     }
 }
 
-/// Which copy of a message a record means that names only the message: one that is due and not held, the
-/// earliest first; else a held one; else the next to arrive. World and fold follow the same rule.
+/// Chooses the copy that a record refers to if it names only the message: the earliest that is due and not held, else a
+/// held one, else the next to arrive. World and fold follow the same rule.
 pub(crate) fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Time>, u32, bool, T)>) -> Option<T> {
     copies
         .map(|(arrives, copy, held, name)| {

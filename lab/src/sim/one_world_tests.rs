@@ -1,10 +1,10 @@
-//! Is a Raft run the same in the world of all protocols, which the page uses, as in its own?
+//! Tests that a Raft run is the same in its own world and in that of all protocols, which the page uses.
 
 use super::Simulation;
 use crate::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run};
 
-/// Lets the run of a plan happen in both worlds; its line in a file of digests.
+/// Runs a plan in both worlds and compares them. Returns the run's line for a file of digests.
 fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String {
     let scenario = generate(protocol, nodes, seed, plan, SHORTEST_RUN, &[]);
     let mut own = Run::new(&scenario).expect("generated scenarios can run");

@@ -5,7 +5,7 @@
 
 use quorumscope_core::types::{Incarnation, RequestNumber, Time};
 
-/// Something that is due. Nodes and clients are named by their position.
+/// A scheduled event. Nodes and clients are named by their position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     /// A node's deadline.
@@ -15,31 +15,31 @@ pub(crate) enum Event {
     },
     /// A message reaches its receiver.
     Arrive {
-        /// Where the network keeps it.
+        /// The message's slot in the network.
         slot: u32,
     },
     /// A node's disk has synced.
     Synced {
         /// Which node.
         node: u32,
-        /// A sync of an earlier incarnation means nothing.
+        /// A sync of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
     /// A node's snapshot is made.
     SnapshotMade {
         /// Which node.
         node: u32,
-        /// A snapshot of an earlier incarnation means nothing.
+        /// A snapshot of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// The part of a node's state that an edge needs is made.
+    /// A node's projection for an edge is ready.
     ProjectionMade {
         /// Which node.
         node: u32,
-        /// One of an earlier incarnation means nothing.
+        /// A projection of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A request of a client has waited long enough.
+    /// A request's timeout or pause ends.
     Request {
         /// Which client.
         client: u32,
@@ -56,11 +56,11 @@ pub(crate) enum Event {
 /// An event with its place in the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Due {
-    /// When.
+    /// The due time.
     pub(crate) at: Time,
-    /// Its place among the events of one instant, and its name.
+    /// Orders simultaneous events, and identifies this one.
     pub(crate) stamp: u64,
-    /// What.
+    /// The event.
     pub(crate) event: Event,
 }
 

@@ -7,14 +7,14 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
 
-/// Where and when something happened, and what brought it about.
+/// The time, cause and node of a record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stamp {
     /// Global time.
     pub(crate) at: Time,
-    /// What brought it about.
+    /// The record that caused it.
     pub(crate) cause: Option<RecordId>,
-    /// Where, and that node's clock.
+    /// The node, and the reading of its clock.
     pub(crate) node: Option<(NodeId, Mono)>,
 }
 
@@ -55,12 +55,12 @@ impl Recorder {
         RecordId { origin: NodeId(0), sequence: self.sequence }
     }
 
-    /// Takes a number for a record that is not made, so that later ones keep theirs.
+    /// Skips a record's number, so that later records keep theirs.
     pub(crate) fn skip(&mut self) {
         self.sequence += 1;
     }
 
-    /// Takes a number for a record, and makes it where records are kept.
+    /// Numbers a record, and builds it if recording is on.
     #[inline]
     pub(crate) fn emit(&mut self, stamp: Stamp, body: impl FnOnce() -> Body) -> RecordId {
         self.sequence += 1;

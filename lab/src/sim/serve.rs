@@ -21,7 +21,7 @@ use super::world::{World, number};
 use crate::view::OperationView;
 
 impl<P: Subject> World<P> {
-    /// A client's first request, and its next one once its session is gone: without a session nothing is executed.
+    /// Opens a client's first session, or replaces one that is gone. No command executes without a session.
     pub(crate) fn open_session(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let to = client.believed;
@@ -30,8 +30,7 @@ impl<P: Subject> World<P> {
         self.ask(index, request, cause);
     }
 
-    /// A client hears that a request was not executed because its session is gone: it opens another one, unless it has
-    /// done so since.
+    /// Opens a new session after a request failed for lack of one, unless the client has already done so.
     fn session_gone(&mut self, index: usize, request: RequestNumber) {
         let Some(client) = self.clients.get(index) else { return };
         if client.open && request > client.session {
@@ -41,7 +40,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Which client acts by hand: the first without a workload, else the first.
+    /// The client that acts by hand: the first without a workload, else the first.
     pub(crate) fn hand(&self) -> Option<usize> {
         let idle = self.clients.iter().position(|client| client.setup.workload.is_none());
         idle.or((!self.clients.is_empty()).then_some(0))
@@ -110,7 +109,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A request has waited long enough for its answer, or for the end of its pause.
+    /// Retries or gives up a request after its timeout or pause.
     pub(crate) fn on_request_timer(&mut self, index: usize, request: RequestNumber) {
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -169,7 +168,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A request was executed, and this is what came of it.
+    /// Handles the result of an executed request.
     pub(super) fn on_result(&mut self, index: usize, request: RequestNumber, result: &[u8], first: RecordId) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let id = client.setup.id;
@@ -179,7 +178,7 @@ impl<P: Subject> World<P> {
         if let (Some(SessionAnswer::Opened(entry)), true) = (said, client.session == request) {
             client.opened = entry;
         }
-        // Of its own state a cluster tells what is asked for by name; all else is done.
+        // The cluster machine returns values only for lookups, so its commands show as "done".
         let changes = client.request(request).is_some_and(|open| {
             matches!(open.operation, Some(AnyCommand::Cluster(_))) && answer == Some(Answer::Value(None))
         });
@@ -193,7 +192,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A refusal: the request is tried again after a pause, at the node that was named or at the next one.
+    /// Schedules a retry after a pause, at the named leader or else at the next node.
     fn pause(&mut self, index: usize, request: RequestNumber, leader: Option<NodeId>, refused: bool) {
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -207,8 +206,8 @@ impl<P: Subject> World<P> {
         client.believed = to;
     }
 
-    /// A client hears that one node has its request: it goes on, and asks for this one no more. The result may come
-    /// later, or never.
+    /// Handles an early answer: the client continues and never retries this request. The result may come later, or
+    /// never.
     fn tell_early(&mut self, index: usize, request: RequestNumber, place: LogIndex, term: Term, cause: RecordId) {
         let now = self.now;
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -236,7 +235,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A client makes up its mind about a request.
+    /// Completes a request with the client's verdict.
     fn tell(
         &mut self,
         index: usize,
@@ -254,7 +253,7 @@ impl<P: Subject> World<P> {
         if let (Some(operation), Some(answer)) = (&open.operation, &answer) {
             client.learn(operation, answer);
         }
-        // A read that any node could answer says nothing about who leads.
+        // A read that any node can answer does not identify the leader.
         if !matches!(open.how, Some(ReadHow::Index | ReadHow::Stale)) {
             client.believed = open.to;
         }
@@ -280,7 +279,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The session is open: what waited for it is asked now, and the workload begins, unless it goes on.
+    /// Marks the session open, sends the waiting operations, and starts the workload unless it is running.
     fn opened(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         client.open = true;
@@ -293,7 +292,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The workload's next operation comes after some thought.
+    /// Schedules the workload's next operation after a think time.
     fn think(&mut self, index: usize) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
@@ -310,7 +309,7 @@ impl<P: Subject> World<P> {
         let operation = client.draw_command(self.setup.machine.kind, &workload);
         let how = workload.reads.filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. })));
         let class = if workload.mixed { client.draw_class() } else { client.setup.class };
-        // Any node answers these: half of the read indexes, and all stale reads, are asked of one at random.
+        // Any node answers these reads, so all stale reads and half of the index reads go to a random node.
         let anywhere = match how {
             Some(ReadHow::Stale) => true,
             Some(ReadHow::Index) => client.rng.below(2) == 0,
@@ -327,7 +326,7 @@ impl<P: Subject> World<P> {
         self.wish(index, wish, cause);
     }
 
-    /// A message of a request was doubled: a refusal of one copy says nothing about the other.
+    /// Marks a duplicated request as uncertain: a refusal of one copy says nothing about the other.
     pub(crate) fn doubt(&mut self, flight: &Flight<P::Message>) {
         let (client, request) = match (&flight.packet, flight.to) {
             (Packet::Request { proposal, .. }, _) => (proposal.client, proposal.number),

@@ -1,4 +1,4 @@
-//! What does a run start from?
+//! The setup of a run, and its validation.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::protocols::{ProtocolName, Settings};
 /// Everything a run starts from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
-    /// What people call it.
+    /// The run's name.
     pub name: String,
     /// The protocol.
     pub protocol: ProtocolName,
@@ -28,9 +28,9 @@ pub struct Setup {
     pub voters: Vec<NodeId>,
     /// Which rules hold.
     pub rules: Switches,
-    /// How nodes and clients sign, where they do.
+    /// The signature scheme, if the protocol signs.
     pub signer: Scheme,
-    /// Which node is in which zone, sorted.
+    /// The zone of each node, sorted.
     pub zones: Vec<(NodeId, u32)>,
     /// The nodes.
     pub nodes: Vec<NodeId>,
@@ -67,7 +67,7 @@ pub struct NodeSetup {
     pub log: Vec<Term>,
     /// Its current term; `None` for the highest in any log.
     pub term: Option<Term>,
-    /// Who has its vote in that term.
+    /// Its vote in that term.
     pub voted_for: Option<NodeId>,
 }
 
@@ -94,7 +94,7 @@ pub struct MachineSetup {
 pub struct ClientSetup {
     /// Its name.
     pub id: ClientId,
-    /// What it does by itself; `None` where it acts by hand only.
+    /// Its generated workload; `None` if it acts only by hand.
     pub workload: Option<Workload>,
     /// How long it waits for an answer before it tries another node.
     pub timeout: Span,
@@ -107,7 +107,7 @@ pub struct ClientSetup {
 }
 
 impl ClientSetup {
-    /// How its workload reads; `None` through the log.
+    /// The workload's read mode; `None` if reads go through the log.
     pub(crate) fn reads(&self) -> Option<ReadHow> {
         self.workload?.reads
     }
@@ -129,9 +129,9 @@ pub struct Workload {
     pub keys: u32,
     /// How long it thinks between two operations, uniform between two values.
     pub think: (Span, Span),
-    /// How it reads; `None` through the log, as it writes.
+    /// The read mode; `None` if reads go through the log, like writes.
     pub reads: Option<ReadHow>,
-    /// How long some of its values live, uniform between two values; `None` where all stay.
+    /// The time to live of some values, uniform between two values; `None` if none expires.
     pub ttl: Option<(Span, Span)>,
     /// Whether each write draws its class.
     pub mixed: bool,
@@ -164,7 +164,7 @@ pub enum SetupError {
     /// A range's minimum exceeds its maximum.
     #[error("{what} must be a range, shortest first, and is {low} to {high} microseconds")]
     Range {
-        /// Of what.
+        /// The setting.
         what: &'static str,
         /// Shortest.
         low: Span,
@@ -174,7 +174,7 @@ pub enum SetupError {
     /// A rate exceeds 100%.
     #[error("{what} is at most 1,000,000 parts per million")]
     Rate {
-        /// Of what.
+        /// The setting.
         what: &'static str,
     },
     /// A client's timeout is zero.
@@ -203,7 +203,7 @@ pub enum SetupError {
 }
 
 impl SetupError {
-    /// The client that it is about.
+    /// The client at fault, if any.
     pub(crate) fn client(&self) -> Option<ClientId> {
         match self {
             Self::ZeroTimeout(client)
@@ -215,16 +215,16 @@ impl SetupError {
     }
 }
 
-/// Refuses a range whose shortest is longer than its longest.
+/// Rejects a range whose minimum exceeds its maximum.
 pub(crate) fn check_range(what: &'static str, (low, high): (Span, Span)) -> Result<(), SetupError> {
     if low > high { Err(SetupError::Range { what, low, high }) } else { Ok(()) }
 }
 
 impl Setup {
-    /// Refuses what cannot run.
+    /// Checks that the setup can run.
     ///
     /// # Errors
-    /// The first thing that makes no sense, and what to do about it.
+    /// The first invalid setting, and how to fix it.
     pub fn validate(&self) -> Result<(), SetupError> {
         if self.nodes.is_empty() {
             return Err(SetupError::NoNodes);
@@ -283,7 +283,7 @@ impl Setup {
         Ok(given::check(&self.own, &self.voters, self.committed)?)
     }
 
-    /// Where each node finds its key.
+    /// The nodes' signers.
     pub(crate) fn signers(&self) -> Arc<dyn Signers> {
         super::signers_of(Keys::new(self.seed, self.signer))
     }

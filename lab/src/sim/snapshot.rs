@@ -35,7 +35,7 @@ impl<P: Subject> World<P> {
     }
 }
 
-/// What a message says, for people.
+/// A packet's content, for display.
 pub(super) fn content_of<M: Clone + Into<AnyMessage>>(packet: &Packet<M>) -> Content {
     match packet {
         Packet::Peer(message) | Packet::Twin(message) => Content::Peer(message.clone().into()),

@@ -1,4 +1,4 @@
-//! What does the laboratory ask of a protocol?
+//! The laboratory's interface to a protocol.
 //!
 //! Everything else in `sim` is generic over this trait, and instantiated here,
 //! so that the optimization level chosen for this crate applies.
@@ -18,7 +18,7 @@ use super::setup::MachineSetup;
 use crate::adversary::Deceive;
 use crate::check::{ByzantineChecks, Checks};
 
-/// Whom a client asks.
+/// The nodes that a client sends a request to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Routing {
     /// The presumed leader. The client accepts its reply.
@@ -34,7 +34,7 @@ pub(crate) trait Subject: Deceive {
     /// Its name in records.
     fn name(config: &Self::Config) -> &'static str;
 
-    /// Whom its clients ask.
+    /// How its clients route requests.
     fn asks(_config: &Self::Config) -> Routing {
         Routing::Believed
     }
@@ -50,16 +50,15 @@ pub(crate) trait Subject: Deceive {
         machine(Self::rules(config), setup)
     }
 
-    /// Who votes at first.
+    /// The initial voters.
     fn voters(config: &Self::Config) -> &[NodeId];
 
-    /// Whose turn it is among these to lead in a view, where that is settled beforehand.
+    /// The leader of a view among these voters, if leaders are assigned in advance.
     fn primary(_config: &Self::Config, _voters: &[NodeId], _view: Term) -> Option<NodeId> {
         None
     }
 
-    /// Its epoch, where an operator's signed request changes who votes; `None` where a change is no request, or voters
-    /// stay.
+    /// Its epoch, if an operator's signed request changes the voters; `None` if they change another way or never.
     fn epoch(&self) -> Option<u64> {
         None
     }
@@ -73,10 +72,10 @@ pub(crate) trait Subject: Deceive {
     /// Its log in memory.
     fn log(&self) -> &Log;
 
-    /// The configuration that acts at it; `None` where members never change.
+    /// Its active configuration; `None` if members never change.
     fn members(&self) -> Option<&Membership>;
 
-    /// Counts what a message that it sends exercises.
+    /// Counts the coverage of a sent message.
     fn count_sent(&self, message: &Self::Message, config: &Self::Config, coverage: &mut Coverage);
 
     /// One node's own configuration. Only a type that has a world of its own implements it.
@@ -84,7 +83,7 @@ pub(crate) trait Subject: Deceive {
         None
     }
 
-    /// A hard state to begin with; `None` where a run cannot begin with one.
+    /// An initial hard state; `None` if the protocol does not support one.
     fn given(term: Term, voted_for: Option<NodeId>) -> Option<Self::Hard> {
         let _ = (term, voted_for);
         None
@@ -109,7 +108,7 @@ fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
     if rules.on(Rule::SnapshotCarriesSessions) { machine } else { machine.without_sessions_in_snapshots() }
 }
 
-/// What the simulator needs from a Byzantine protocol. [`Epochs`] around it is a [`Subject`].
+/// The simulator's interface to a Byzantine protocol. [`Epochs`] around it is a [`Subject`].
 pub(crate) trait Replica: Instance + Deceive {
     /// The protocol's name in records.
     const NAME: &str;

@@ -252,7 +252,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
         simulation.run_until(Time(2_000_000));
         let nodes = [1, 2, 3].map(NodeId);
         if cut {
-            // Nobody hears the client any more: nothing is known.
+            // The client's requests reach no node, so the outcome is unknown.
             for node in nodes {
                 let to = Endpoint::Node(node);
                 simulation
@@ -278,7 +278,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
     assert_eq!(isolated(false), Verdict::Failed);
 }
 
-/// What was under way when the session went stays unknown; the rest of the workload is carried out, one after the other.
+/// The operation pending at the expiry stays unknown; the rest of the workload runs in sequence.
 #[test]
 fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
     for seed in 0..10 {
@@ -335,7 +335,7 @@ fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
     assert!(broken);
 }
 
-/// The client goes on as soon as one node has its command, asks for it no more, and learns the result once it comes.
+/// The client continues once one node has its command, does not retry it, and learns the result when it comes.
 #[test]
 fn a_relaxed_client_goes_on_early_and_its_operations_stay_open_until_their_results_come() {
     let mut coverage = Coverage::default();

@@ -1,4 +1,4 @@
-//! How does a message get from its sender to its receiver?
+//! The path of a message from its sender to its receiver.
 
 use std::hash::Hash;
 
@@ -24,16 +24,16 @@ pub(crate) struct MessageEvent {
     pub(crate) name: (RecordId, u32),
     /// Whether it has arrived.
     pub(crate) arrived: bool,
-    /// From.
+    /// The sender.
     pub(crate) from: Endpoint,
-    /// To.
+    /// The receiver.
     pub(crate) to: Endpoint,
-    /// What.
+    /// The payload.
     pub(crate) content: Content,
 }
 
 impl<P: Subject> World<P> {
-    /// Tells of a message, where a scenario wants to know.
+    /// Collects a message event, if a scenario watches messages.
     fn pass(
         &mut self,
         name: (RecordId, u32),
@@ -46,7 +46,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A message leaves; the network decides about it.
+    /// Sends a message; the network decides its fate.
     pub(crate) fn depart(
         &mut self,
         id: RecordId,
@@ -58,7 +58,7 @@ impl<P: Subject> World<P> {
         self.depart_late(id, from, to, packet, Span(0), cause);
     }
 
-    /// The same for a message that takes so much longer than the network has it.
+    /// Like `depart`, with an extra delay of `late`.
     pub(crate) fn depart_late(
         &mut self,
         id: RecordId,
@@ -102,7 +102,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A second copy of a message leaves. A doubled request may be appended although one copy was refused.
+    /// Sends a duplicate. A duplicated request may be appended although one copy was refused.
     pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: Span, cause: RecordId) {
         self.coverage.duplicated += 1;
         self.doubt(original);
@@ -113,7 +113,7 @@ impl<P: Subject> World<P> {
         self.launch(Box::new(flight), cause);
     }
 
-    /// Returns the slot in which the network keeps it.
+    /// Schedules a message's arrival. Returns its slot in the network.
     fn launch(&mut self, mut flight: Box<Flight<P::Message>>, cause: RecordId) -> u32 {
         let (message, arrives, duplicate) = (flight.id, Some(flight.arrives), flight.copy > 0);
         let slot = self.links.reserve();
@@ -137,7 +137,7 @@ impl<P: Subject> World<P> {
         let Some(flight) = self.links.get(slot) else { return };
         let id = flight.id;
         if flight.doubled {
-            // Records name the message and not the copy: the copy that they mean is the one that arrives.
+            // Records name only the message, so the copy that they refer to must be the one that arrives.
             if let Some(meant) = self.links.copy_meant(id, self.now)
                 && meant != slot
             {
@@ -149,7 +149,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Hands a message to its receiver, by itself or by hand.
+    /// Delivers a message, on schedule or by hand.
     #[allow(clippy::boxed_local, reason = "a flight is large, and unboxing would copy it")]
     pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, by_hand: Option<RecordId>) {
         (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.chain);
@@ -206,7 +206,7 @@ impl<P: Subject> World<P> {
                 } else {
                     self.receive_peer(index, from, message, false, first);
                 }
-                // A message makes a follower campaign only where the leader hands over.
+                // A message makes a follower campaign only in a leadership transfer.
                 let campaigns = self.nodes[index].role_and_term.0 == Role::Candidate;
                 self.coverage.transfers += u64::from(before == Role::Follower && campaigns);
             }
@@ -240,7 +240,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// When the event that delivers a message is due again, after it was held or its receiver was paused.
+    /// Reschedules a message's arrival after it was held or its receiver was paused.
     pub(crate) fn requeue(&mut self, slot: u32, at: Time) {
         let stamp = self.queue.push(at, Event::Arrive { slot });
         if let Some(flight) = self.links.get_mut(slot) {

@@ -27,13 +27,13 @@ use crate::view::Heard;
 /// How many verified signatures a node remembers.
 const REMEMBERED: usize = 1_024;
 
-/// What a cluster rests on whose nodes may lie.
+/// The keys and the verifier of a Byzantine cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Trust {
     cluster: u64,
     keys: Keys,
     verifier: Arc<dyn Verifier>,
-    /// Whether a signature costs so much that nodes remember those that held.
+    /// Whether signatures are expensive enough for nodes to cache the valid ones.
     remembers: bool,
 }
 
@@ -47,7 +47,7 @@ impl Signers for NodeKeys {
     }
 }
 
-/// Where each node of a cluster without a run finds its own key.
+/// The nodes' signers for these keys. It needs no run.
 pub(crate) fn signers_of(keys: Keys) -> Arc<dyn Signers> {
     Arc::new(NodeKeys(keys))
 }
@@ -61,47 +61,47 @@ impl Trust {
         Self { cluster, keys, verifier, remembers: setup.signer == Scheme::Real }
     }
 
-    /// Lets nodes and clients believe signatures as this one does: for tests of a cluster that is deceived.
+    /// Replaces the verifier of nodes and clients, for tests of a deceived cluster.
     #[cfg(test)]
     pub(crate) fn believe(&mut self, verifier: Arc<dyn Verifier>) {
         self.verifier = verifier;
     }
 
-    /// Which cluster statements name.
+    /// The cluster id in signed statements.
     pub(crate) fn cluster(&self) -> u64 {
         self.cluster
     }
 
-    /// The keys of these nodes, for the liars that they are.
+    /// The signers of these liars.
     pub(crate) fn keys_of(&self, liars: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
         liars.iter().map(|liar| (*liar, self.keys.signer(Identity::Node(*liar)))).collect()
     }
 
-    /// A node's own memory of what held.
+    /// An empty cache of verified signatures for one node.
     pub(crate) fn memory(&self) -> Verified {
         Verified::new(if self.remembers { REMEMBERED } else { 0 })
     }
 
-    /// A client's command under its signature.
+    /// Signs a client's command.
     pub(crate) fn sign(&self, proposal: Proposal) -> Arc<Bundle> {
         let signer = self.keys.signer(Identity::Client(proposal.client));
         Arc::new(Bundle::signed(self.cluster, core::iter::once(proposal).collect(), signer.as_ref()))
     }
 
-    /// The operator's wish to change who votes, under its signature.
+    /// Signs the operator's request to change the voters.
     pub(crate) fn sign_change(&self, request: &Request, number: RequestNumber) -> Arc<Bundle> {
         let signer = self.keys.signer(Identity::Client(OPERATOR));
         Arc::new(request.signed(self.cluster, number, signer.as_ref()))
     }
 
-    /// Whether a reply comes from whom it names.
+    /// Whether a reply has a valid signature of the replica that it names.
     pub(crate) fn holds(&self, reply: &Reply) -> bool {
         self.verifier.verify(&[reply.claim(self.cluster)]).is_ok()
     }
 }
 
 impl<P: Subject> World<P> {
-    /// Whom a client asks: the one that it believes to lead, and all where that may be in vain.
+    /// The nodes that a client asks: the presumed leader, or all voters if that may not suffice.
     pub(super) fn asked(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
         match P::asks(&self.config) {
             Routing::Believed => vec![believed],
@@ -110,7 +110,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A signed request, or an unsigned one where nodes believe their clients.
+    /// A request, signed if the protocol is Byzantine.
     pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
         let text = Arc::clone(text);
         match &self.trust {
@@ -119,7 +119,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Whether all that a message of a peer claims holds.
+    /// Whether all these signatures are valid.
     pub(super) fn verify(&mut self, index: usize, claims: &[Claim]) -> bool {
         let (Some(trust), Some(node)) = (&self.trust, self.nodes.get_mut(index)) else { return true };
         if claims.is_empty() {
@@ -134,7 +134,7 @@ impl<P: Subject> World<P> {
         held.is_ok()
     }
 
-    /// A peer's message is handed in, where its signatures hold.
+    /// Hands a peer's message to the node, or reports it as forged if a signature is invalid.
     pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
         let mut claims = std::mem::take(&mut self.claims);
         claims.clear();
@@ -146,7 +146,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, input);
     }
 
-    /// A client's signed requests are handed in, where the signature holds.
+    /// Hands a client's requests to the node if their signature is valid.
     pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, first: RecordId) {
         let mut claims = Vec::new();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {

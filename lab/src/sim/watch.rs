@@ -1,4 +1,4 @@
-//! What do the checkers see, and when?
+//! The simulator's calls to the checkers.
 //!
 //! The simulator gives them states, disk images, apply effects and client outcomes, but never notes. It records their
 //! violations.
@@ -21,7 +21,7 @@ use crate::check::property::NO_HONEST_CONVICTED;
 use crate::check::{AfterStep, Stored, conviction_of_the_honest};
 use crate::view::{ConvictedView, Liveness, Violation};
 
-/// How many violations a run keeps: more of them say nothing new.
+/// The most violations that a run keeps: more say nothing new.
 pub(crate) const MAX_VIOLATIONS: usize = 256;
 
 impl<P: Subject> World<P> {
@@ -78,7 +78,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// An edge has applied entries, or begun anew.
+    /// Checks an edge's state after it applied entries or restored a snapshot.
     pub(crate) fn watch_edge(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         if node.machine.subscription().is_some() {
@@ -87,13 +87,13 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Whether the configuration that acts at a node names an edge.
+    /// Whether the node's active configuration has an edge.
     pub(crate) fn has_edges(&self, index: usize) -> bool {
         let protocol = self.nodes.get(index).and_then(|node| node.protocol.as_ref());
         protocol.and_then(Subject::members).is_some_and(|members| !members.edges.is_empty())
     }
 
-    /// Counts elections, and tells the checkers where role, term or commit index changed.
+    /// Counts elections, and tells the checkers if role, term or commit index changed.
     pub(crate) fn watch_role(&mut self, index: usize) {
         self.watch_epoch(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -136,7 +136,7 @@ impl<P: Subject> World<P> {
         news
     }
 
-    /// Tells the protocol where its machine's next expiry is another one than before.
+    /// The input that reports the machine's next expiry, if it changed.
     fn expiry_news(&mut self, index: usize) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index)?;
         let next = node.machine.next_expiry();
@@ -147,7 +147,7 @@ impl<P: Subject> World<P> {
         Some(Input::ExpiryAt(next))
     }
 
-    /// Tells the protocol where its machine records more convictions than before; none of them is of an honest node.
+    /// The input that reports the machine's convictions, if there are new ones. Checks that none is of an honest node.
     fn conviction_news(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index)?;
         let all = node.machine.convicted();
@@ -173,7 +173,7 @@ impl<P: Subject> World<P> {
         Some(Input::Convicted(all))
     }
 
-    /// A node crashed, and this is left on its disk.
+    /// Shows the checkers a node's disk after a crash.
     pub(crate) fn watch_crashed(&mut self, index: usize) {
         self.watch_hard_states(index);
         if let Some(node) = watched(&self.nodes, index, self.checking) {
@@ -188,7 +188,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// What the checkers found since the last step becomes part of the run.
+    /// Records the commits and violations that the checkers found since the last step.
     pub(crate) fn watch_findings(&mut self, cause: RecordId) {
         if !self.checking || !self.checks.has_news() {
             return;
@@ -237,7 +237,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A client made up its mind. What it does not know stays open for ever.
+    /// Records a client's verdict in the history. An unknown outcome stays open for ever.
     pub(crate) fn watch_told(
         &mut self,
         client: ClientId,
@@ -255,7 +255,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A client was told that one node has its request. It stays open for the order of all operations.
+    /// Records an early answer. The operation stays open for the linearizability check.
     pub(crate) fn watch_told_early(&mut self, name: Name, index: LogIndex, term: Term, cause: RecordId) {
         if !self.checking {
             return;
@@ -265,7 +265,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// It is known what became of an early answer.
+    /// Records the outcome of an early answer.
     fn judge_early(&mut self, judged: Judged, cause: RecordId) {
         let Judged { client, number, index, term, fate } = judged;
         self.coverage.early_lost += u64::from(fate == Fate::Lost);
@@ -298,7 +298,7 @@ impl<P: Subject> World<P> {
     }
 }
 
-/// A node that the checkers look at: not one that lies.
+/// The node, if checking is on and the node is honest.
 fn watched<P: Subject>(nodes: &[Node<P>], index: usize, checking: bool) -> Option<&Node<P>> {
     nodes.get(index).filter(|node| checking && node.liar.is_none())
 }

@@ -33,7 +33,7 @@ impl Client {
         if self.rng.below(2) == 0 { Class::Critical } else { Class::Relaxed }
     }
 
-    /// About half of them sets, a tenth deletes, the rest gets; some values expire where that is asked for. Values
+    /// Draws a set (half), a delete (a tenth) or a get. Some values expire if the workload has a time to live. Values
     /// are never used twice, so that every read names the write that it saw.
     fn draw_operation(&mut self, workload: &Workload) -> Operation {
         let key = self.draw_key(workload);
@@ -50,7 +50,7 @@ impl Client {
         }
     }
 
-    /// A change of a case; the cases are called as keys are, so that a node may hold some of them.
+    /// Draws a change of a case. Cases are named like keys, so that an edge can hold some of them.
     fn draw_change(&mut self, workload: &Workload) -> workflow::Command {
         let case = self.draw_key(workload);
         let version = self.versions.get(&case).copied().unwrap_or(0) + 1;
@@ -66,7 +66,7 @@ impl Client {
         workflow::Command { case, version, change }
     }
 
-    /// An order of a controller. Its epoch rises now and then, and so the others are fenced off for a while.
+    /// Draws a controller's command. Its epoch rises now and then, which fences off the others for a while.
     fn draw_order(&mut self) -> cluster::Command {
         let verb = Verb::ALL[usize::try_from(self.rng.below(Verb::ALL.len() as u64)).unwrap_or(0)];
         let mut named = |letter: char, many: u64| format!("{letter}{}", self.rng.below(many));
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use crate::sim::ClientSetup;
 
-    /// Most commands are carried out, each kind of command that is drawn is, and refusals are met too.
+    /// The machines execute many of the drawn commands, and all but the key-value store refuse some.
     #[test]
     fn workloads_of_all_machines_are_mostly_carried_out_and_sometimes_refused() {
         for kind in MachineKind::ALL {

@@ -43,21 +43,21 @@ use crate::view::{ConvictedView, Liveness, Violation};
 /// The one cluster of a world.
 pub(crate) const CLUSTER: u64 = 1;
 
-/// One generator a concern.
+/// Each concern has its own random generator.
 pub(crate) mod concern {
     /// Latency, loss, duplication.
     pub(crate) const NETWORK: u64 = 1;
     /// Durations of syncs.
     pub(crate) const DISK: u64 = 2;
-    /// What survives a crash.
+    /// The writes that survive a crash.
     pub(crate) const FAULTS: u64 = 3;
-    /// Seeds of nodes, one an incarnation.
+    /// The seeds of nodes, one per incarnation.
     pub(crate) const NODES: u64 = 4;
-    /// What liars do, and against whom; one more for each liar.
+    /// The choice of victims. Each liar adds its id for a generator of its own.
     pub(crate) const LIARS: u64 = 0x_11A2_0000;
 }
 
-/// A snapshot that is being made: the state as it was, and the step that asked for it.
+/// A snapshot in progress: the captured state, and the step that asked for it.
 #[derive(Clone, Debug)]
 pub(crate) struct PendingSnapshot {
     pub(crate) index: LogIndex,
@@ -74,25 +74,25 @@ pub(crate) struct Waiting<M> {
     pub(crate) after: Ticket,
 }
 
-/// One node and all that belongs to it.
+/// A simulated node.
 #[derive(Clone)]
 pub(crate) struct Node<P: Subject> {
     pub(crate) id: NodeId,
-    /// Its settings, where they are not those of all.
+    /// Its own configuration, if it differs from the cluster's.
     pub(crate) config: Option<Arc<P::Config>>,
     pub(crate) liveness: Liveness,
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
     /// `None` while it is down.
     pub(crate) protocol: Option<P>,
-    /// What it last wrote as hard state, durable or not.
+    /// The last hard state that it wrote, durable or not.
     pub(crate) hard: Option<P::Hard>,
     pub(crate) disk: Disk<P::Hard>,
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
     pub(crate) applied: LogIndex,
-    /// The snapshot that is being made of it.
+    /// The snapshot in progress.
     pub(crate) making: Option<PendingSnapshot>,
-    /// The part of it that is being made, and for whom.
+    /// The projection in progress, and its edge.
     pub(crate) projecting: Option<(PendingSnapshot, Arc<Edge>)>,
     /// Whether the machine has changed since the protocol last received its expiry and convictions.
     pub(crate) changed: bool,
@@ -115,7 +115,7 @@ pub(crate) struct Node<P: Subject> {
     pub(crate) deferred: Vec<Event>,
     /// The signatures that it has verified.
     pub(crate) verified: Verified,
-    /// What it lies with, where it does.
+    /// The adversary, if this node is Byzantine.
     pub(crate) liar: Option<Box<Liar<P>>>,
 }
 
@@ -135,31 +135,31 @@ pub(crate) struct World<P: Subject> {
     pub(crate) coverage: Coverage,
     /// The highest index that any node has applied, so that each entry is counted once.
     pub(crate) counted: LogIndex,
-    /// The members at that index; where voters change by epochs, those of the newest one.
+    /// The members at that index, or those of the newest epoch if the protocol has epochs.
     pub(crate) members: Membership,
     /// The newest epoch that an honest node has begun.
     pub(crate) epoch: u64,
     /// How many changes of voters the operator has asked for.
     pub(crate) changes: u64,
     pub(crate) violations: Vec<Violation>,
-    /// Whom honest nodes record as convicted: the first of each.
+    /// Each convicted node, with the first conviction that an honest node applied.
     pub(crate) convicted: litemap::LiteMap<NodeId, ConvictedView>,
     pub(crate) decided: Arc<litemap::LiteMap<LogIndex, Term>>,
-    /// What clients asked for and were told.
+    /// The clients' history.
     pub(crate) history: History,
-    /// What clients were told before a quorum had it.
+    /// The answers that clients got before a quorum had the request.
     pub(crate) early: EarlyAnswers,
-    /// Whether the checkers look.
+    /// Whether the checkers are on.
     pub(crate) checking: bool,
     pub(crate) checks: Box<dyn Checks>,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
-    /// What a step writes its effects into; a reused buffer.
+    /// A reused buffer for the effects of a step.
     pub(crate) effects: Option<Box<EffectsOf<P>>>,
-    /// Keys, where nodes may lie.
+    /// The keys, if the protocol is Byzantine.
     pub(crate) trust: Option<Trust>,
-    /// What the message at hand claims; a reused buffer.
+    /// A reused buffer for the signatures of a message.
     pub(crate) claims: Vec<Claim>,
     /// For each pair of nodes, the number of the latest message that arrived.
     pub(crate) latest: Vec<u64>,
@@ -301,7 +301,7 @@ where
         let (mono, rate_ppm) = (now.mono, clock.rate_ppm);
         let started = self.recorder.emit(stamp, || Body::Started { incarnation, mono, rate_ppm, new_disk });
         if let Some(node) = self.nodes.get_mut(index) {
-            // The clock's setting as records tell it: `mono` at this instant.
+            // Rebase the clock to match the record: it reads `mono` at this instant.
             node.clock.drift(self.now, clock.rate_ppm);
         }
         if self.nodes.get(index).is_some_and(|node| node.disk.image.snapshot.is_some()) {
@@ -331,7 +331,7 @@ where
         })
     }
 
-    /// Where and when something happens at a node. Its clock is read for records alone.
+    /// The stamp for a record at a node. Reads the node's clock only if recording is on.
     pub(crate) fn stamp(&self, index: usize, cause: Option<RecordId>) -> Stamp {
         let node = self.nodes.get(index).filter(|_| self.recorder.is_on());
         let node = node.map(|node| (node.id, node.clock.read(self.now).mono));
@@ -352,7 +352,7 @@ where
         self.queue.peek().map(|due| due.at)
     }
 
-    /// Takes one event and does all that follows from it. False where none is to come.
+    /// Processes one event. Returns false if none is left.
     pub(crate) fn step(&mut self) -> bool {
         let Some(due) = self.queue.pop() else { return false };
         self.now = self.now.max(due.at);
@@ -371,7 +371,7 @@ where
         true
     }
 
-    /// Lets all events before `limit` happen; time stays at the last one.
+    /// Processes all events before `limit`; time stays at the last one.
     pub(crate) fn run_events(&mut self, limit: Time) {
         // Do not collect messages meanwhile.
         let passing = self.passing.take();
@@ -381,7 +381,7 @@ where
         self.passing = passing;
     }
 
-    /// Lets all events up to `until` happen, and time reach it.
+    /// Processes all events up to `until` and advances the time to it.
     pub(crate) fn run_until(&mut self, until: Time) {
         while self.next_event_at().is_some_and(|at| at <= until) {
             self.step();
@@ -389,7 +389,7 @@ where
         self.now = self.now.max(until);
     }
 
-    /// Removes events that lost their meaning from the head of the queue, so that the next one counts.
+    /// Removes obsolete and deferred events from the head of the queue, so that the next one is live.
     pub(crate) fn settle(&mut self) {
         while let Some(due) = self.queue.peek() {
             if self.is_live(due) {
@@ -431,7 +431,7 @@ where
         self.position(id).is_some_and(|node| self.nodes[node].liveness == Liveness::Paused)
     }
 
-    /// An event that is not live now: a later deadline is set again, what a paused node missed waits for it.
+    /// Handles an event that is not live: re-arms a postponed deadline, or defers the event of a paused node.
     fn put_aside(&mut self, due: Due) {
         match due.event {
             Event::Deadline { node } => {
@@ -468,7 +468,7 @@ where
         }
     }
 
-    /// Sets a node's deadline event, where none comes early enough.
+    /// Schedules a node's deadline event, unless one is due early enough.
     pub(crate) fn arm(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(wanted) = node.wanted() else { return };
@@ -485,7 +485,7 @@ where
     }
 }
 
-/// A position as events and digests hold it.
+/// A position as the `u32` that events and digests use.
 pub(crate) fn number(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }

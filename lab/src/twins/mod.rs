@@ -27,10 +27,10 @@ use crate::protocols::ProtocolName;
 use crate::sim::{CLUSTER, Subject, signers_of};
 use world::World;
 
-/// Four nodes, one of which is there twice.
+/// Four nodes, one of which runs twice.
 const NODES: u32 = 4;
 
-/// Draws scenarios.
+/// The random stream that samples scenarios.
 const CONCERN: u64 = 0x_7215;
 
 /// The bounds of the enumeration.
@@ -47,7 +47,7 @@ pub struct Bounds {
 /// The twin, and the partition in each view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// Whose second copy the last one is.
+    /// The node that runs twice. Its second copy comes last.
     pub twin: NodeId,
     /// For each view the copies that are on the second side, a bit for each.
     pub sides: Vec<u32>,
@@ -56,13 +56,13 @@ pub struct Schedule {
 /// The results of the enumeration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// How many there are within the bounds.
+    /// The number of scenarios within the bounds.
     pub all: u64,
-    /// How many were carried out.
+    /// The number of scenarios that ran.
     pub run: u64,
-    /// In how many of them something was committed.
+    /// The number of scenarios that committed an entry.
     pub committed: u64,
-    /// After how many of them honest nodes did not agree, and in which.
+    /// The first scenario in which honest nodes disagreed, and how many had run by then.
     pub broken: Option<(u64, Schedule)>,
 }
 
@@ -104,7 +104,7 @@ fn partings(twin: NodeId, quorum: &Byzantine) -> Vec<u32> {
         let members = copies.iter().zip(0..).filter(move |(_, place)| (sides >> place & 1 == 1) == second);
         members.map(|(node, _)| *node).collect::<Vec<_>>()
     };
-    // The first copy is on the first side: which side is called the first makes no difference.
+    // The sides are symmetric, so fix the first copy on the first side.
     (0..1 << copies.len())
         .filter(|sides| sides & 1 == 0)
         .filter(|sides| [false, true].into_iter().any(|second| quorum.is_quorum(side(*sides, second).into_iter())))
@@ -137,7 +137,7 @@ where
     report
 }
 
-/// The scenario of this number: first come those of the first twin.
+/// The scenario with this number. The scenarios of the first twin come first.
 fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
     for (twin, choices) in twins.iter().zip(each) {
         let base = choices.len() as u64;

@@ -1,4 +1,4 @@
-//! Twins break nothing while all rules are on, and something where one is off.
+//! Tests that twins break nothing with all rules on, and break agreement without certain rules.
 
 use quorumscope_core::rules::Rule;
 
@@ -31,7 +31,7 @@ fn with_all_rules_on_twins_break_nothing() {
     assert_eq!(masked.broken, None);
 }
 
-/// Timeout certificates are off beside them: they alone keep a leader from what these rules keep a voter from.
+/// Timeout certificates are off too, because they enforce at the leader what these rules enforce at a voter.
 #[test]
 fn without_the_lock_or_consecutive_views_twins_break_hotstuff() {
     for rule in [Rule::HotStuffSafeNode, Rule::HotStuffConsecutiveViews] {

@@ -1,4 +1,4 @@
-//! How is one scenario carried out?
+//! Runs one Twins scenario.
 //!
 //! Every node runs like a twin's second copy in `adversary`: honest, with an instant disk. A message takes one
 //! millisecond. It arrives if both ends are on the same side in the sender's view. Nodes skip signature checks, because
@@ -25,29 +25,29 @@ use crate::sim::{CLUSTER, MachineSetup, Subject};
 /// How long a message takes.
 const DELAY: Span = Span::from_millis(1);
 
-/// How far the clock of a twin's second copy is from the first one's: what the two propose differs.
+/// The clock offset of a twin's second copy, which makes the two copies propose different values.
 const APART: Span = Span::from_millis(7);
 
-/// How many clients ask.
+/// The number of clients.
 const CLIENTS: u64 = 3;
 
-/// Most that happens in one scenario: a protocol that is broken may never rest.
+/// The most events in one scenario: a broken protocol may never become idle.
 const MOST: u64 = 20_000;
 
-/// What happens.
+/// A message's arrival or a copy's deadline.
 enum Event<M> {
     Message { from: usize, to: usize, message: M },
     Deadline { at: usize },
 }
 
-/// All copies, and what is on its way between them.
+/// All copies, and the messages in flight between them.
 pub(super) struct World<P: Subject> {
     copies: Vec<(NodeId, Copy<P>)>,
     parting: Schedule,
     first_view: Term,
     now: Mono,
     events: BTreeMap<(Mono, u64), Event<P::Message>>,
-    /// What each copy is waked for.
+    /// The key of each copy's deadline event.
     armed: Vec<Option<(Mono, u64)>>,
     count: u64,
     until: Mono,
@@ -130,7 +130,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Copies of nodes that are there once.
+    /// The logs of the nodes that have no twin.
     fn honest(&self) -> impl Iterator<Item = Vec<&Arc<Entry>>> {
         let honest = self.copies.iter().filter(|(node, _)| *node != self.parting.twin);
         honest.map(|(_, copy)| copy.protocol().log().iter().collect())
@@ -140,7 +140,7 @@ impl<P: Subject> World<P> {
         self.honest().any(|log| !log.is_empty())
     }
 
-    /// Whether the logs of honest nodes, which hold what is committed, are equal as far as they go.
+    /// Whether the committed logs of honest nodes agree on their common prefix.
     pub(super) fn agrees(&self) -> bool {
         let logs: Vec<_> = self.honest().collect();
         let longest = logs.iter().max_by_key(|log| log.len());
@@ -148,7 +148,7 @@ impl<P: Subject> World<P> {
     }
 }
 
-/// A copy's clocks: a second copy's wall clock is a little off.
+/// A copy's clocks. A second copy's wall clock is offset.
 fn clock(now: Mono, place: usize, nodes: usize) -> Now {
     let off = if place < nodes { Span(0) } else { APART };
     Now { mono: now, wall: Wall(1_000_000 + now.0) + off }

@@ -11,8 +11,8 @@ use crate::exhaust::hash::Hash128;
 use crate::exhaust::local::small;
 
 impl NodeSummary {
-    /// Whether the node is in this term for good or beyond it, and `uses` nothing of it any more: a role that it has
-    /// in no term that is on its disk does not come back.
+    /// Whether the node is done with `term` for good: it is durably past it, or durably in it and no longer `uses` the
+    /// message. A role that the node has left in a durable term does not come back.
     fn has_left(&self, term: u8, uses: bool) -> bool {
         self.durable_term > term || self.durable_term == term && (!uses || self.term > term)
     }
@@ -44,7 +44,7 @@ impl Model {
         }
         let (sender, receiver) = (&self.kept[state[from] as usize], &self.kept[state[to] as usize]);
         match self.message(message) {
-            // The candidate can use no answer any more, or the vote is given to another one.
+            // The candidate can no longer use an answer, or the receiver voted for another node.
             Some(Message::RequestVote(request)) => {
                 let term = small(request.term.0);
                 let voted =
@@ -76,7 +76,7 @@ impl Model {
         }
     }
 
-    /// Empties the slots to and from a node whose messages do nothing any more.
+    /// Drops the idle messages to and from a node.
     pub(super) fn forget_idle(&self, state: &mut [u32], node: usize) {
         for other in (0..self.nodes()).filter(|other| *other != node) {
             for (from, to) in [(other, node), (node, other)] {
@@ -89,8 +89,8 @@ impl Model {
         }
     }
 
-    /// The world's key: the lowest hash under the orders of the nodes that put their classes in order. Mostly all
-    /// classes are different, and there is only one.
+    /// The state's key: the lowest hash over the orders of the nodes that sort their classes. Usually all classes
+    /// differ, and there is only one such order.
     pub(in crate::exhaust) fn key(&self, state: &[u32]) -> u128 {
         let class = |node: u8| self.kept[state[usize::from(node)] as usize].class;
         let mut sorted = [0, 1, 2, 3, 4];

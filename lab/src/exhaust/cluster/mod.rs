@@ -29,14 +29,14 @@ use super::local::{Brief, Disk, Local, NodeInput, Outcome, small};
 use super::moves::{Act, Move};
 use alike::{orders, place_of};
 
-/// After so many writes of one step a crash is tried.
+/// The most crash points that are tried among the writes of one step.
 const MAX_CUTS: u8 = 6;
 
-/// What is often asked of a node's state.
+/// Cached facts about a node's state.
 struct NodeSummary {
     /// Its hash under each order of the nodes.
     hashes: Box<[u128]>,
-    /// The lowest of them, which does not depend on node names.
+    /// The lowest of those hashes, which does not depend on node names.
     class: u128,
     log: Box<[Brief]>,
     term: u8,
@@ -55,31 +55,31 @@ struct CachedOutcome {
     next: u32,
     /// Receiver and message.
     sends: Box<[(u8, u32)]>,
-    /// Only where a property speaks of it.
+    /// The outcome, if it matters to a property.
     marks: Option<Box<Outcome>>,
-    /// After each of so many writes a crash may come.
+    /// The number of writes that a crash may interrupt.
     syncs: u8,
 }
 
-/// The worlds that follow one.
+/// The successors of a state.
 #[derive(Debug, Default)]
 pub(super) struct Next {
-    /// One after the other.
+    /// The states, concatenated.
     pub(super) states: Vec<u32>,
     pub(super) moves: Vec<Move>,
     /// The first move that breaks a property.
     pub(super) broken: Option<(Move, Finding)>,
 }
 
-/// All that is known of small worlds within these bounds.
+/// The model: its bounds, and all interned node states, messages and outcomes.
 pub(super) struct Model {
     pub(super) bounds: Bounds,
     config: Config<Switches>,
-    /// All orders of the nodes: the new name of each, and who has each new name.
+    /// All permutations of the nodes, each with its inverse.
     orders: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The number of an order, found by who has each new name.
+    /// The number of each permutation, indexed by its inverse.
     order_of: Vec<u8>,
-    /// Nodes' states, and what is often asked of each.
+    /// The node states. `kept` has their summaries.
     locals: Vec<Local>,
     kept: Vec<NodeSummary>,
     local_index: Index,
@@ -90,9 +90,9 @@ pub(super) struct Model {
     pasts: Vec<Arc<Past>>,
     past_index: Index,
     scratch: Vec<u32>,
-    /// Whether a vote that is on the disk is given for good.
+    /// Whether a durable vote is final.
     votes_last: bool,
-    /// Whether messages that do nothing are kept all the same.
+    /// Whether idle messages stay in flight.
     pub(super) keeps_idle: bool,
 }
 
@@ -128,7 +128,7 @@ impl Model {
             votes_last: ![Rule::OneVotePerTerm, Rule::VoteKeptWithinTerm]
                 .iter()
                 .any(|rule| bounds.rules_off.contains(rule)),
-            // A node that forgets its term has left nothing for good.
+            // A node that loses its store can return to an earlier term.
             keeps_idle: bounds.lost_stores > 0,
             bounds,
         }
@@ -138,7 +138,7 @@ impl Model {
         usize::from(self.bounds.nodes)
     }
 
-    /// How many numbers make a world: nodes, links, what the properties remember, what is used up.
+    /// The length of a state: nodes, link slots, history, and the used part of the bounds.
     pub(super) fn width(&self) -> usize {
         self.nodes() + self.nodes() * (self.nodes() - 1) * usize::from(self.bounds.in_flight) + 2
     }
@@ -151,7 +151,7 @@ impl Model {
         start..start + each
     }
 
-    /// The world before anything happened.
+    /// The initial state.
     pub(super) fn first(&mut self) -> Vec<u32> {
         let mut state: Vec<u32> = (1..=u32::from(self.bounds.nodes))
             .map(|node| self.keep(Local::fresh(&self.config, NodeId(node))))
@@ -221,12 +221,12 @@ impl Model {
         self.known.get(self.known_index.find(outcome_key(local, act))? as usize)
     }
 
-    /// What leaves a node in this state at `act`, as far as that was explored.
+    /// The messages that a node in this state sends on `act`, if that was explored.
     pub(super) fn sent(&self, local: u32, act: Act) -> impl Iterator<Item = (u8, u32)> {
         self.known(local, act).into_iter().flat_map(|known| known.sends.iter().copied())
     }
 
-    /// What becomes of a node in this state at `act`, as far as that was explored.
+    /// The node's state after `act`, if that was explored.
     pub(super) fn reached(&self, local: u32, act: Act) -> Option<&Local> {
         self.known(local, act).map(|known| self.local(known.next))
     }
@@ -257,7 +257,7 @@ impl Model {
         (self.locals.len() as u64, self.known.len() as u64)
     }
 
-    /// About how much it holds, in bytes.
+    /// The approximate memory use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         // Measured: a node's state with its log, disk and hashes.
         const LOCAL: u64 = 2_500;

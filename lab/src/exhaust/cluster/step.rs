@@ -13,7 +13,7 @@ use crate::exhaust::hash::Hash128;
 use crate::exhaust::moves::{Act, Move, Used};
 
 impl Model {
-    /// Everything that can happen next.
+    /// Computes all successors of a state.
     pub(in crate::exhaust) fn successors(&mut self, state: &[u32], out: &mut Next) {
         out.states.clear();
         out.moves.clear();
@@ -56,7 +56,7 @@ impl Model {
         }
     }
 
-    /// What follows from one move, and from a crash in the midst of it.
+    /// Adds the successors of one move, and of each crash during it.
     fn go(&mut self, state: &[u32], step: Move, out: &mut Next) {
         self.go_one(state, step, out);
         if Used::of(state[state.len() - 1]).crashes < self.bounds.crashes {
@@ -65,7 +65,7 @@ impl Model {
         }
     }
 
-    /// What follows from one move, in every way in which messages find their links full.
+    /// Adds the successors of one move, one for each way in which full links can lose a message.
     fn go_one(&mut self, state: &[u32], step: Move, out: &mut Next) {
         let (node, width) = (usize::from(step.node), state.len());
         let before = state[node];
@@ -115,7 +115,7 @@ impl Model {
         }
     }
 
-    /// Holds what happened against the properties, and remembers it.
+    /// Checks an outcome against the properties, and adds it to the history.
     fn check(
         &mut self,
         after: &mut [u32],
@@ -155,8 +155,8 @@ impl Model {
     }
 }
 
-/// Puts a message on its link in all worlds from `begin` on: into a free slot, or, where there is none, in the place
-/// of each message that is there, and of none.
+/// Puts a message into a free slot of its link, in all states from `begin` on. If the link is full, the state branches:
+/// the message replaces each older one in turn, or is lost.
 fn place(states: &mut Vec<u32>, begin: usize, width: usize, link: core::ops::Range<usize>, message: u32) {
     let end = states.len();
     for at in (begin..end).step_by(width) {

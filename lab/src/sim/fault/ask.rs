@@ -1,4 +1,4 @@
-//! What may a person or an operator ask a node for?
+//! Requests from a user or an operator to a node.
 //!
 //! Proposals and reads go through a client. Membership changes, subscriptions, transfers and snapshots go directly to a
 //! node, which may refuse them.
@@ -21,23 +21,23 @@ use crate::sim::world::World;
 use crate::text;
 use crate::view::Liveness;
 
-/// What a client is to ask.
+/// A request that a client is told to send.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Asked<'a> {
-    /// Which client; `None` for the one that acts by hand.
+    /// The client; `None` for the one that acts by hand.
     pub(super) client: Option<ClientId>,
-    /// Where; the client decides where nothing is said.
+    /// The node to ask; `None` lets the client choose.
     pub(super) to: Option<NodeId>,
-    /// What, encoded.
+    /// The encoded operation.
     pub(super) operation: &'a [u8],
-    /// Of another class than the client's own.
+    /// Overrides the client's class.
     pub(super) class: Option<Class>,
-    /// How it is read beside the log; `None` through the log.
+    /// The read mode; `None` if it goes through the log.
     pub(super) how: Option<ReadHow>,
 }
 
 impl<P: Subject> World<P> {
-    /// A client asks, by the log or beside it.
+    /// Makes a client send a proposal or a read.
     pub(super) fn ask_by_hand(&mut self, asked: &Asked<'_>, command: &Command) -> Result<(), CommandError> {
         if let Some(to) = asked.to {
             self.known(to)?;
@@ -63,7 +63,7 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// The node asked need not lead: then it says so and nothing happens.
+    /// Asks `from` to transfer leadership. If it does not lead, it says so and nothing happens.
     pub(super) fn transfer(&mut self, from: NodeId, to: NodeId, command: &Command) -> Result<(), CommandError> {
         self.known(to)?;
         let index = self.require(from, &[Liveness::Up], "only a running node can hand leadership over")?;
@@ -97,7 +97,7 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// The epoch of a node, where voters change by epochs.
+    /// The epoch of a node, if its protocol has epochs.
     fn epoch_of(&self, index: usize) -> Option<u64> {
         self.nodes.get(index)?.protocol.as_ref()?.epoch()
     }

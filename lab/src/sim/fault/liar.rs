@@ -1,4 +1,4 @@
-//! How does a node begin to lie?
+//! The command that makes nodes Byzantine.
 //!
 //! Nodes named in one command collude: they share keys and victims. A liar stays Byzantine for the rest of the run,
 //! even after a restart. A later command can change the sides of a twin's copies.

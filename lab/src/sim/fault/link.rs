@@ -1,4 +1,4 @@
-//! What can be done to links, and to messages on their way?
+//! Faults of links and of messages in flight.
 //!
 //! Cuts and partitions affect messages sent afterwards. Separate commands hold, drop, deliver or duplicate a message in
 //! flight. `transit` applies random faults.

@@ -1,4 +1,4 @@
-//! What can a person or a scenario do to the world?
+//! Commands from a user or a scenario.
 //!
 //! Every command is recorded and is part of the run's digest. It either succeeds or returns an error and changes
 //! nothing. This file has the entry point and shared code. `ask` has requests to a node, `node` has node faults, `liar`
@@ -41,10 +41,10 @@ pub enum CommandError {
         node: NodeId,
         /// Its state in a word.
         state: &'static str,
-        /// What the command needs.
+        /// The command's requirement.
         needs: &'static str,
     },
-    /// Only a message on its way can be touched.
+    /// The message is not in flight.
     #[error("message {0} is not on its way: it has arrived, was lost, or was never sent")]
     NoMessage(RecordId),
     /// Held already.
@@ -59,7 +59,7 @@ pub enum CommandError {
     /// Not an operation.
     #[error("the operation cannot be read: encode it as a command of the run's machine")]
     Operation,
-    /// Not a question.
+    /// The operation is not a query.
     #[error("only a get can be read beside the log")]
     Query,
     /// A value out of its range.
@@ -159,13 +159,13 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// A command that will be carried out becomes part of the run.
+    /// Adds an accepted command to the run's digest.
     fn admit(&mut self, command: &Command) {
         (tag::COMMAND, self.now).hash(&mut self.chain);
         command.hash(&mut self.chain);
     }
 
-    /// The same for a command about a message: the digest names it by its number, which no note can shift.
+    /// Like `admit`, for a command about a message. It hashes the message's number, which notes cannot shift.
     fn admit_message(&mut self, kind: u8, message: u64, copy: u32) {
         (tag::COMMAND, self.now, kind, message, copy).hash(&mut self.chain);
     }
@@ -201,13 +201,13 @@ fn check_rate(what: &str, ppm: u32) -> Result<(), CommandError> {
     Err(CommandError::Value(format!("{what} is at most 1,000,000 parts per million, not {ppm}")))
 }
 
-/// Milliseconds for people.
+/// Formats a span in milliseconds.
 fn millis(span: Span) -> String {
     let (whole, rest) = (span.0 / 1_000, span.0 % 1_000);
     if rest == 0 { whole.to_string() } else { format!("{whole}.{rest:03}") }
 }
 
-/// Percents for people.
+/// Formats parts per million as a percentage.
 fn percent(ppm: u32) -> String {
     let (whole, rest) = (ppm / 10_000, ppm % 10_000);
     if rest == 0 { whole.to_string() } else { format!("{whole}.{rest:04}").trim_end_matches('0').into() }

@@ -1,8 +1,7 @@
 //! Faults of nodes, clocks and disks.
 //!
-//! Crashes, pauses, timers that fire out of turn, clocks that drift, disks that
-//! are slow or lost. What a crash leaves on a disk is decided in `disk`, how a
-//! node starts from it in `world`.
+//! Crashes, pauses, timers that fire early, clocks that drift, and slow or lost disks. `disk` decides which writes
+//! survive a crash, and `world` restarts the node.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -85,7 +84,7 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// What came while the node was paused comes now, in the order in which it came then.
+    /// Resumes a node and replays its deferred events in order.
     pub(super) fn resume(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.require(node, &[Liveness::Paused], "only a paused node can go on")?;
         self.admit(command);
@@ -112,7 +111,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The timer fires because the node's monotonic clock skips the time that is left of it.
+    /// Fires the node's timer by advancing its monotonic clock to the deadline.
     pub(super) fn fire(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.require(node, &[Liveness::Up], "only a running node's timer can fire")?;
         let deadline = self.nodes[index].protocol.as_ref().and_then(|protocol| protocol.next_deadline());
