@@ -123,9 +123,9 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
     },
-    /// Run the gate, or only the steps named
+    /// Run the quick tier of tests, `all` tests, or the steps named
     Test {
-        /// Steps to run; all of them without a name
+        /// `all`, or the steps to run; the quick tier without a name
         steps: Vec<String>,
     },
 }
