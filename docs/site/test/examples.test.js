@@ -41,7 +41,8 @@ function programExists(line) {
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
-  const path = crate ? `${crate}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
+  const folder = crate === "bench" ? "tests/bench" : crate;
+  const path = crate ? `${folder}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
   return [path, `${path}.rs`].some((path) => existsSync(join(root, path)));
 }
 

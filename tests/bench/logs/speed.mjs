@@ -1,5 +1,5 @@
 // How fast does `quorumscope open` read logs, beside jq? (`cargo xtask bench-logs` calls this.)
-// Records six incidents on five members of real etcd, stretches them to the size asked for, and times both programs on
+// Records six incidents on five members of real etcd, stretches them to the requested size, and times both programs on
 // the same files. Speeds are by processor time. Other work on the machine still lowers them, so use a quiet one.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -43,7 +43,7 @@ function measure(words) {
   return { seconds: user + system, memory: (kib * 1024) / 1e6, output: ran.stdout };
 }
 
-/** Prints the table. Returns what misses its goal. */
+/** Prints the table. Returns the checks that failed. */
 function compare(binary, folder) {
   const logs = readdirSync(folder).flatMap(name => (name.endsWith(".log") ? [join(folder, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
@@ -87,6 +87,6 @@ const folder = keep ?? mkdtempSync(join(tmpdir(), "bench-logs-"));
 if (!keep) process.on("exit", () => rmSync(folder, { recursive: true }));
 mkdirSync(folder, { recursive: true });
 if (!existsSync(join(folder, "faults.json"))) await make(folder, megabytes);
-const missed = binary ? compare(resolve(binary), folder) : [];
-for (const goal of missed) console.error(`Missed: ${goal}.`);
-process.exitCode = missed.length ? 1 : 0;
+const failures = binary ? compare(resolve(binary), folder) : [];
+for (const failure of failures) console.error(`Missed: ${failure}.`);
+process.exitCode = failures.length ? 1 : 0;
