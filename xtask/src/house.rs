@@ -1,7 +1,7 @@
 //! Does the house keep to its own rules?
 //!
 //! Only what no compiler and no lint can see: which crate or module may use which, how
-//! long a file may be, and that the claims are listed. Clocks, hash maps and
+//! long a file may be, and that STATUS.md exists. Clocks, hash maps and
 //! printing in core and lab are refused by their `clippy.toml`.
 
 use crate::{circles, place};
@@ -48,7 +48,7 @@ pub fn check() -> Result<()> {
     broken.extend(circles::find(&place::root())?);
     long_files(&place::root(), &mut broken)?;
     if !place::root().join("STATUS.md").exists() {
-        broken.push("STATUS.md is missing: it lists every claim and whether it was seen".into());
+        broken.push("STATUS.md is missing: it lists what exists and what does not".into());
     }
     if !broken.is_empty() {
         bail!("{}", broken.join("\n"));
