@@ -1,17 +1,16 @@
 //! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `bench-logs` and `etcd-causes`.
 //!
-//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/` and
-//! `bench/logs/`.
+//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/`.
 
 use crate::place;
 use anyhow::Result;
 use std::ffi::OsString;
 use std::process::Command;
 
-/// Runs a benchmark program of `tests/`.
+/// Runs a benchmark program of `tests/bench/`.
 pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
-    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-tests", "--bin", program]);
-    command.args(["--no-default-features", "--features", "bench", "--"]).env("CARGO_TARGET_DIR", place::target());
+    let mut command = place::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
+    command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", place::target());
     run(command, arguments)
 }
 
@@ -20,10 +19,10 @@ pub fn chaos(arguments: &[OsString]) -> Result<()> {
     run(place::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos", "--"]), arguments)
 }
 
-/// Runs a script of `bench/logs/`.
+/// Runs a script of `tests/bench/logs/`.
 pub fn on_logs(script: &str, arguments: &[OsString]) -> Result<()> {
     let mut node = Command::new("node");
-    node.arg(place::root().join("bench/logs").join(script));
+    node.arg(place::root().join("tests/bench/logs").join(script));
     run(node, arguments)
 }
 

@@ -39,7 +39,7 @@ pub fn answer_to_another_name() -> Option<std::process::ExitCode> {
 
 /// A command of one of the tools, with the others in its PATH.
 pub fn command(name: &str) -> Result<Command> {
-    ensure!(cfg!(feature = "wasm-pack"), "this build has no {name}; run ./test");
+    ensure!(cfg!(feature = "wasm-pack"), "this build has no {name}; run ./test wasm-node wasm-browser");
     let folder = link()?;
     let mut path = vec![folder.clone()];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
