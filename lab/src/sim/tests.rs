@@ -14,6 +14,7 @@ use quorumscope_core::rules::Rule;
 
 use super::*;
 use crate::check::linearizable;
+use crate::sweep;
 
 fn setup(seed: u64) -> Setup {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
@@ -113,7 +114,7 @@ fn faulty(simulation: &mut Simulation, seed: u64, until: Time, mut look: impl Fn
 #[test]
 fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
     let mut coverage = Coverage::default();
-    for seed in 0..80 {
+    for seed in sweep::seeds(0..80) {
         let mut view = View::default();
         let mut simulation = simulation(seed);
         faulty(&mut simulation, seed, Time(20_000_000), |simulation| {
@@ -129,7 +130,7 @@ fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
     }
     let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
     let least = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(least.iter().all(|count| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_whole() || least.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
 fn difference(fold: &View, world: &View) -> String {
@@ -252,7 +253,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
         simulation.run_until(Time(2_000_000));
         let nodes = [1, 2, 3].map(NodeId);
         if cut {
-            // Nobody hears the client any more: nothing is known.
+            // The client's requests reach no node, so the outcome is unknown.
             for node in nodes {
                 let to = Endpoint::Node(node);
                 simulation
@@ -278,7 +279,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
     assert_eq!(isolated(false), Verdict::Failed);
 }
 
-/// What was under way when the session went stays unknown; the rest of the workload is carried out, one after the other.
+/// The operation pending at the expiry stays unknown; the rest of the workload runs in sequence.
 #[test]
 fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
     for seed in 0..10 {
@@ -311,7 +312,7 @@ fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
 #[test]
 fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
     let mut coverage = Coverage::default();
-    for seed in 0..30 {
+    for seed in sweep::seeds(0..30) {
         let mut simulation = simulation(seed);
         simulation.set_recording(false);
         faulty(&mut simulation, seed, Time(20_000_000), |_| {});
@@ -320,7 +321,7 @@ fn faults_alone_break_no_property_and_what_clients_saw_is_linearizable() {
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
         coverage.add(simulation.coverage());
     }
-    assert!(coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
+    assert!(!sweep::is_whole() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
 }
 
 #[test]
@@ -335,7 +336,7 @@ fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
     assert!(broken);
 }
 
-/// The client goes on as soon as one node has its command, asks for it no more, and learns the result once it comes.
+/// The client continues once one node has its command, does not retry it, and learns the result when it comes.
 #[test]
 fn a_relaxed_client_goes_on_early_and_its_operations_stay_open_until_their_results_come() {
     let mut coverage = Coverage::default();

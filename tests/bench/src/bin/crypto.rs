@@ -1,0 +1,94 @@
+//! The cost of signatures and hashes, and the size at which batch verification pays off.
+//!
+//! `cargo run --release -p quorumscope-bench --bin crypto` prints medians of 31 samples, in nanoseconds per operation.
+//! It measures the thread's CPU time, because wall time would include other load on the machine. Like a vote, a
+//! statement has two numbers and a hash. Like a certificate, a batch has distinct signers. Each batch is compared with
+//! verifying the same claims one by one. The cheap scheme is the one that the laboratory uses for explorations.
+
+use std::hint::black_box;
+
+use quorumscope_bench::{computed, median};
+use quorumscope_core::crypto::{
+    BATCH_FROM, Claim, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signer, Statement, Verified,
+    Verifier,
+};
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::keys::{Keys, Scheme};
+
+const SAMPLES: usize = 31;
+/// Operations in a sample, about: batches are not cut.
+const OPERATIONS: usize = 512;
+const SIGNERS: u32 = 256;
+
+fn statement(number: u64) -> Statement {
+    let domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Pbft };
+    Statement::new(&domain, 1).number(number).number(7).hash(&Hash256::of(&number.to_le_bytes()))
+}
+
+/// The median time of one of the `each` operations in a call.
+fn nanoseconds(each: usize, mut call: impl FnMut()) -> f64 {
+    let calls = (OPERATIONS / each).max(1);
+    let mut times = Vec::with_capacity(SAMPLES);
+    for _ in 0..SAMPLES {
+        let start = computed();
+        for _ in 0..calls {
+            call();
+        }
+        times.push((computed() - start).as_nanos() as f64);
+    }
+    median(&mut times) / (calls * each) as f64
+}
+
+fn measure(name: &str, each: usize, call: impl FnMut()) {
+    println!("{name:<40} {:>10.0}", nanoseconds(each, call));
+}
+
+fn main() {
+    println!("{:<40} {:>10}", "", "ns");
+    for (name, bytes) in [("SHA-256 of 64 bytes", 64), ("SHA-256 of 4 KB", 4096)] {
+        let bytes = vec![7; bytes];
+        measure(name, 1, || {
+            black_box(Hash256::of(black_box(&bytes)));
+        });
+    }
+
+    let signers: Vec<_> = (1..=SIGNERS)
+        .map(|number| {
+            let identity = Identity::Node(NodeId(number));
+            Ed25519Signer::new(identity, Hash256::of(&identity.bytes()).0)
+        })
+        .collect();
+    let mut ring = Ed25519Ring::default();
+    for signer in &signers {
+        ring.register(signer.identity(), signer.public_key()).expect("a new identity with a good key");
+    }
+    let claims: Vec<_> = signers.iter().map(|signer| Claim::new(signer, statement(1))).collect();
+    let one_signers: Vec<_> =
+        (0..u64::from(SIGNERS)).map(|number| Claim::new(&signers[0], statement(number))).collect();
+    measure("Ed25519 sign", 1, || {
+        black_box(signers[0].sign(&claims[0].statement));
+    });
+    let alone = |claims: &[Claim]| {
+        claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("it holds"));
+    };
+    measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
+    println!("batches from {BATCH_FROM} on; a claim of a batch, and one by one");
+    for count in [2, 3, 4, 6, 8, 16, 64, 256] {
+        let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("they hold"));
+        let singly = nanoseconds(count, || alone(&claims[..count]));
+        let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("they hold"));
+        println!("{:<40} {together:>10.0} {singly:>10.0}   of one signer {of_one:>6.0}", format!("  {count}"));
+    }
+    let mut memory = Verified::new(claims.len());
+    memory.check(&ring, &claims).expect("they hold");
+    measure("found in the memory", claims.len(), || memory.check(&ring, &claims).expect("they hold"));
+
+    let keys = Keys::new(1, Scheme::Cheap);
+    let nodes = || (1..=SIGNERS).map(NodeId);
+    let (signer, ring) = (keys.signer(Identity::Node(NodeId(1))), keys.verifier(nodes(), []));
+    let claims: Vec<_> = nodes().map(|node| Claim::new(&*keys.signer(Identity::Node(node)), statement(1))).collect();
+    measure("cheap sign", 1, || {
+        black_box(signer.sign(&claims[0].statement));
+    });
+    measure("cheap verify", claims.len(), || ring.verify(black_box(&claims)).expect("they hold"));
+}

@@ -1,0 +1,95 @@
+//! The command line and the tables of the peer benchmark.
+//!
+//! Without arguments, it runs all contenders with three nodes and 16-byte commands, and prints a table. The library has
+//! the loop and each contender's settings. The program `memory` measures memory with a counting allocator.
+//!
+//! `cargo xtask bench-peers [peers|nodes|native --help]`, or without `protoc` and without `sailing`
+//! `cargo run --profile native-bench -p quorumscope-bench --features peers`
+
+mod nodes;
+mod peers;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::{Parser, Subcommand};
+use quorumscope_bench::{CONTENDERS, Contender, Race, Setup, computed, median};
+use serde_json::json;
+
+/// Commands between two compactions of a log.
+const COMPACT_EVERY: u64 = 8_192;
+
+#[derive(Parser)]
+#[command(about = "Commits per second on one core, beside other Raft crates")]
+struct Cli {
+    #[command(subcommand)]
+    task: Option<Task>,
+}
+
+#[derive(Subcommand)]
+enum Task {
+    /// Ours beside the peers (also without a command)
+    Peers(peers::Peers),
+    /// What a commit of ours costs in clusters of 3 to 101 nodes
+    Nodes(nodes::Nodes),
+    /// One sample of one contender, as JSON
+    Native(Native),
+}
+
+#[derive(clap::Args)]
+struct Native {
+    /// Its name, as `peers` prints it
+    contender: String,
+    #[arg(long, default_value_t = 3)]
+    nodes: u32,
+    #[arg(long, default_value_t = 16)]
+    payload_bytes: usize,
+    #[arg(long, default_value_t = 1)]
+    batch: usize,
+    /// Commands that are committed before the clock starts
+    #[arg(long, default_value_t = 0)]
+    warm_up: usize,
+    #[arg(long, default_value_t = 200_000)]
+    commands: usize,
+}
+
+fn main() -> Result<()> {
+    match Cli::parse().task {
+        None => peers::Peers::parse_from([""]).run(),
+        Some(Task::Peers(peers)) => peers.run(),
+        Some(Task::Nodes(nodes)) => nodes.run(),
+        Some(Task::Native(native)) => {
+            let contender = CONTENDERS.iter().find(|contender| contender.name == native.contender);
+            let contender = contender.with_context(|| format!("nobody is called `{}`", native.contender))?;
+            let setup = setup(native.nodes, native.payload_bytes, native.batch);
+            let speed = sample(contender, &setup, native.warm_up, native.commands)?;
+            println!("{}", json!({ "commits_per_second": speed }));
+            Ok(())
+        }
+    }
+}
+
+fn setup(nodes: u32, payload_bytes: usize, batch: usize) -> Setup {
+    Setup { nodes, payload_bytes, batch, compact_every: Some(COMPACT_EVERY) }
+}
+
+/// One sample: commits per second of computing.
+fn sample(contender: &Contender, setup: &Setup, warm_up: usize, commands: usize) -> Result<f64> {
+    ensure!(setup.nodes >= contender.min_nodes, "{} needs at least {} nodes", contender.name, contender.min_nodes);
+    let mut race = Race::start(contender, setup);
+    race.run(warm_up / contender.shorter);
+    let started = computed();
+    let count = race.run(commands / contender.shorter);
+    let seconds = (computed() - started).as_secs_f64();
+    race.finish().map_err(|fault| anyhow!(fault))?;
+    Ok(count as f64 / seconds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_arguments_everybody_runs_with_three_nodes() {
+        let peers = peers::Peers::parse_from([""]);
+        assert_eq!((peers.nodes, peers.payload_bytes, peers.batches), (vec![3], vec![16], vec![1, 64, 512]));
+    }
+}
