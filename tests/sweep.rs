@@ -24,3 +24,8 @@ pub fn seeds(all: Range<u64>) -> Range<u64> {
 pub fn cases(all: u32) -> u32 {
     if is_whole() { all } else { all.div_ceil(SHARE) }
 }
+
+/// The step between the cases of a sweep that has no seeds, such as all cuts of a file.
+pub fn stride() -> usize {
+    if is_whole() { 1 } else { SHARE as usize }
+}

@@ -33,3 +33,7 @@ pub fn start(worker: Option<web_sys::Worker>) {
         yew::Renderer::<app::App>::with_props(source::worker::Props { worker }).render();
     }
 }
+
+#[cfg(test)]
+#[path = "../../tests/sweep.rs"]
+mod sweep;

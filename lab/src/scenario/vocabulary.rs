@@ -146,7 +146,7 @@ mod tests {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
             let mut raised = Coverage::default();
-            for seed in 0..6 {
+            for seed in crate::sweep::seeds(0..6) {
                 let scenario = generate(protocol, 5, seed, &profile.plan(), SHORTEST_RUN, &[]);
                 raised.add(&explore(&scenario).expect("it can run").coverage);
             }

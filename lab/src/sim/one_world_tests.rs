@@ -32,7 +32,7 @@ fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String
 #[test]
 fn heavy_runs_are_the_same_in_one_world_and_have_the_digests_that_are_kept() {
     let kept = include_str!("../../../tests/golden/digests-raft.txt");
-    for seed in 0..6 {
+    for seed in crate::sweep::seeds(0..6) {
         let line = compare(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan());
         assert!(kept.lines().any(|kept| kept == line), "{line} is not kept");
     }

@@ -43,7 +43,7 @@ fn agree(operation: &OperationView) -> usize {
 fn nothing_is_shown_as_done_before_one_honest_replica_has_surely_said_so() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let (mut not_proven, mut contradicted, mut lines) = (0, 0, 0);
-        for seed in 1..=5 {
+        for seed in crate::sweep::seeds(1..6) {
             let mut run = lied_to(protocol, seed);
             let mut view = View::default();
             while run.step() {

@@ -4,16 +4,19 @@ use quorumscope_core::rules::Rule;
 
 use super::{Bounds, Report, enumerate};
 use crate::scenario::ProtocolName;
+use crate::sweep;
 
-fn of(protocol: ProtocolName, off: &[Rule], views: u32) -> Report {
-    enumerate(protocol, off, Bounds { views, scenarios: 400, seed: 1 }).expect("a protocol that has twins here")
+fn of(protocol: ProtocolName, off: &[Rule], views: u32, scenarios: u32) -> Report {
+    enumerate(protocol, off, Bounds { views, scenarios: scenarios.into(), seed: 1 })
+        .expect("a protocol that has twins here")
 }
 
 #[test]
 fn few_scenarios_are_carried_out_one_and_all_and_many_are_drawn() {
+    let drawn = sweep::cases(400);
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
-        let (few, many) = (of(protocol, &[], 1), of(protocol, &[], 12));
-        assert_eq!((few.run, many.run), (few.all, 400));
+        let (few, many) = (of(protocol, &[], 1, 400), of(protocol, &[], 12, drawn));
+        assert_eq!((few.run, many.run), (few.all, drawn.into()));
         assert!(few.all < 400 && many.all > 400, "{few:?} {many:?}");
         assert!(few.committed > 0 && many.committed > 0, "{few:?} {many:?}");
     }
@@ -23,11 +26,11 @@ fn few_scenarios_are_carried_out_one_and_all_and_many_are_drawn() {
 fn with_all_rules_on_twins_break_nothing() {
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
         for views in [1, 2, 6, 12] {
-            let report = of(protocol, &[], views);
+            let report = of(protocol, &[], views, sweep::cases(400));
             assert_eq!(report.broken, None, "{} {views}", protocol.name());
         }
     }
-    let masked = of(ProtocolName::HotStuff, &[Rule::HotStuffTimeoutCertificates], 12);
+    let masked = of(ProtocolName::HotStuff, &[Rule::HotStuffTimeoutCertificates], 12, sweep::cases(400));
     assert_eq!(masked.broken, None);
 }
 
@@ -35,7 +38,7 @@ fn with_all_rules_on_twins_break_nothing() {
 #[test]
 fn without_the_lock_or_consecutive_views_twins_break_hotstuff() {
     for rule in [Rule::HotStuffSafeNode, Rule::HotStuffConsecutiveViews] {
-        let report = of(ProtocolName::HotStuff, &[rule, Rule::HotStuffTimeoutCertificates], 12);
+        let report = of(ProtocolName::HotStuff, &[rule, Rule::HotStuffTimeoutCertificates], 12, 400);
         assert!(report.broken.is_some(), "{}: {report:?}", rule.name());
     }
 }
@@ -43,7 +46,7 @@ fn without_the_lock_or_consecutive_views_twins_break_hotstuff() {
 #[test]
 fn the_same_bounds_give_the_same_scenarios() {
     let off = [Rule::HotStuffSafeNode, Rule::HotStuffTimeoutCertificates];
-    let [one, other] = [0, 1].map(|_| of(ProtocolName::HotStuff, &off, 12));
+    let [one, other] = [0, 1].map(|_| of(ProtocolName::HotStuff, &off, 12, 400));
     assert_eq!(one, other);
 }
 

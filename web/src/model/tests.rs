@@ -167,7 +167,7 @@ const AFTER_ALL_STEPS: &str = "4s";
 #[test]
 fn no_seed_and_no_crash_by_hand_ends_a_scenario_of_the_page_early() {
     for built in scenarios::all() {
-        for seed in 1..=12 {
+        for seed in crate::sweep::seeds(1..13) {
             for crash in [None, Some(430_000.0), Some(1_000_000.0)] {
                 let toml = built.toml.replace("until = \"600s\"", &format!("until = \"{AFTER_ALL_STEPS}\""));
                 let mut scenario = Scenario { seed, ..Scenario::from_toml(&toml).expect("it is a scenario") };

@@ -99,7 +99,7 @@ fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_th
 fn with_few_nodes_as_with_many_every_step_finds_whom_it_names() {
     for profile in Profile::ALL {
         for nodes in [1, 2, 3] {
-            for seed in 0..60 {
+            for seed in crate::sweep::seeds(0..60) {
                 let scenario = generate(ProtocolName::Raft, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
                 let mut run = Run::new(&scenario).expect("a drawn scenario can run");
                 run.set_recording(false);

@@ -7,6 +7,8 @@ mod partial;
 mod reports;
 mod samples;
 mod servers;
+#[path = "../../../../tests/sweep.rs"]
+mod sweep;
 
 use quorumscope_story::{Cause, Logs, Story};
 

@@ -130,7 +130,9 @@ fn no_cut_of_one_log_gives_another_sure_cause_or_another_leader() {
         let truth = rows(&read(&files));
         for (member, (_, text)) in files.iter().enumerate() {
             let lines: Vec<&str> = text.split_inclusive('\n').collect();
-            for (cut, head) in (1..lines.len()).flat_map(|cut| [(cut, true), (cut, false)]) {
+            for (cut, head) in
+                (1..lines.len()).step_by(crate::sweep::stride()).flat_map(|cut| [(cut, true), (cut, false)])
+            {
                 let mut files = files.clone();
                 files[member].1 = if head { lines[..cut].concat() } else { lines[cut..].concat() };
                 for (term, _, cause) in rows(&read(&files)).into_iter().filter(|row| row.0.is_some()) {
