@@ -38,12 +38,22 @@ const STEPS: [Step; 15] = [
 /// The steps of the quick tier.
 const QUICK: [&str; 3] = ["house", "format", "quick"];
 
-/// The cross-crate tests that the quick tier leaves out: the start of their names, and what they are.
-const SLOW: [(&str, &str); 4] = [
-    ("browser::", "tests of the page in Chromium"),
-    ("native::", "tests of real processes"),
-    ("live::", "tests of nodes behind the relay"),
-    ("parity::the_shipped_package", "replays of the golden runs in the npm package"),
+/// The tests that the quick tier leaves out: what they are, and the starts of their names.
+const SLOW: [(&str, &[&str]); 5] = [
+    ("tests of the page in Chromium", &["browser::"]),
+    ("tests of real processes", &["native::"]),
+    ("tests of nodes behind the relay", &["live::"]),
+    ("replays of the golden runs in the npm package", &["parity::the_shipped_package"]),
+    (
+        "searches and comparisons that are slow without the optimiser",
+        &[
+            "adversary::tests::a_run_with_liars",
+            "exhaust::tests::figure_8",
+            "exhaust::tests::worlds_that_keep_idle_messages",
+            "explore::shrink::tests::a_shrunken_run_without_progress",
+            "fold::",
+        ],
+    ),
 ];
 
 /// The one cluster of real processes that the quick tier starts.
@@ -107,14 +117,15 @@ fn quick() -> Result<()> {
         command
     };
     place::run(&mut cargo_test(&["--no-run"]))?;
-    let listed = String::from_utf8(place::output(&mut cargo_test(&["--test", "all", "--", "--list"]))?)?;
+    let listed = String::from_utf8(place::output(&mut cargo_test(&["--tests", "--", "--list"]))?)?;
     let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
     ensure!(names.clone().any(|name| name == ONE_CLUSTER), "there is no test {ONE_CLUSTER}");
 
     let mut tests = cargo_test(&["--", "--quiet", "--exact"]);
     let mut left_out = String::from("left out: 19 of 20 seeds of each sweep, and the checks of their coverage");
-    for (start, what) in SLOW {
-        let slow: Vec<_> = names.clone().filter(|name| name.starts_with(start) && *name != ONE_CLUSTER).collect();
+    for (what, starts) in SLOW {
+        let is_slow = |name: &&str| *name != ONE_CLUSTER && starts.iter().any(|start| name.starts_with(start));
+        let slow: Vec<_> = names.clone().filter(is_slow).collect();
         tests.args(slow.iter().flat_map(|name| ["--skip", name]));
         left_out += &format!("\nleft out: {} {what}", slow.len());
     }

@@ -112,7 +112,7 @@ mod tests {
     /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
     fn every_hunt_can_run_and_finds_nothing_while_its_rule_is_on() {
-        for rule in ProtocolName::switchable() {
+        for rule in ProtocolName::switchable().step_by(sweep::stride()) {
             let plan = plan(rule);
             for seed in sweep::seeds(0..10) {
                 let protocol = ProtocolName::of_rule(rule);

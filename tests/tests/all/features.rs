@@ -269,7 +269,7 @@ const CASES: [Case; 73] = [
 #[test]
 fn a_scenario_that_teaches_a_feature_succeeds_with_it_and_fails_without() {
     let mut silent = Vec::new();
-    for (name, what, without) in CASES {
+    for (name, what, without) in CASES.into_iter().step_by(sweep::stride()) {
         let mut scenario = teaching(name);
         let with = run(&scenario);
         assert!(with.succeeded(), "{name}: {:?} {:?}", with.error(), with.expectations());

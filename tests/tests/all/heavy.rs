@@ -35,10 +35,10 @@ impl Sweep {
         Run::new(&scenario).expect("generated scenarios can run")
     }
 
-    /// The runs that golden files name: the seed, and how nodes sign. The quick tier takes the first 8 seeds.
+    /// The runs that golden files name: the seed, and how nodes sign. The quick tier takes the first 8 seeds, signed cheaply.
     pub fn named(&self) -> impl Iterator<Item = (u64, Scheme)> {
-        let seeds = if crate::sweep::is_whole() { self.seeds } else { 8 };
+        let (seeds, real) = if crate::sweep::is_whole() { (self.seeds, self.real) } else { (8, 0) };
         let cheap = (0..seeds).map(|seed| (seed, Scheme::Cheap));
-        cheap.chain((0..self.real).map(|seed| (seed, Scheme::Real)))
+        cheap.chain((0..real).map(|seed| (seed, Scheme::Real)))
     }
 }
