@@ -1,11 +1,11 @@
 //! How does a program run a node without writing an executor?
 //!
-//! An [`Executor`] holds one node of any protocol, its store and its state machine in memory. It carries out each effect
-//! at once, and passes messages and answers to the caller. A [`Cluster`] connects several executors in one process.
-//!
-//! Nothing here survives the process. For a real disk, implement the contract of [`Protocol`].
+//! - [`Executor`] holds one node of any protocol, its store and its state machine in memory. It carries out each effect
+//!   at once. A [`Cluster`] connects several of them in one process.
+//! - [`Durable`] runs a node on a real disk. It hands out each write, and holds a message until its write is durable.
 
 mod cluster;
+mod durable;
 mod machine;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -15,6 +15,7 @@ mod tests;
 use std::collections::VecDeque;
 
 pub use cluster::Cluster;
+pub use durable::{Durable, Frozen, Hook, Outbox, Outgoing};
 pub use machine::Machine;
 
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};

@@ -1,0 +1,347 @@
+//! How does a node run on a real disk?
+//!
+//! [`Durable`] keeps the contract of [`Protocol`] without I/O. Its owner repeats three things:
+//!
+//! 1. It passes an input and the time to [`Durable::step`].
+//! 2. It empties the [`Outbox`]: it starts the writes, sends the messages and delivers the answers.
+//! 3. It passes [`Input::Written`] once a write is durable.
+//!
+//! **A message is held for its write** in `Durable::send_or_hold`, and `Durable::release` lets it go. Both are in this
+//! file. Read `hook` next, then `frozen` for snapshots.
+
+mod frozen;
+mod hook;
+mod outbox;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub use frozen::Frozen;
+pub use hook::Hook;
+pub use outbox::{Outbox, Outgoing};
+
+use super::Machine;
+use crate::entry::EntryKind;
+use crate::log::Log;
+use crate::membership::Membership;
+use crate::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
+use crate::snapshot::Snapshot;
+use crate::storage::{DiskImage, Format, Hard as _, Write};
+use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now, Ticket, Wall};
+use crate::wire::Answer;
+
+/// At most this many messages wait for a write. One more drops the oldest, which every protocol survives.
+const MAX_HELD: usize = 4_096;
+
+/// One node whose writes take time: protocol `P`, state machine `M` and an optional [`Hook`].
+///
+/// The owner keeps promises 1, 7, 10 and 11 of [`Protocol`]: it completes writes in order, fires deadlines, tags
+/// proposals for edges, and verifies signatures.
+#[derive(Debug)]
+pub struct Durable<P: Protocol, M, H = ()> {
+    /// The work that the owner must do.
+    pub outbox: Outbox<P, M>,
+    /// The hook.
+    pub hook: H,
+    id: NodeId,
+    protocol: P,
+    effects: EffectsOf<P>,
+    /// Why the node has stopped.
+    broken: Option<String>,
+
+    // The store's content once all writes are durable.
+    format: Option<Arc<Format>>,
+    incarnation: Incarnation,
+    hard: P::Hard,
+    log: Log,
+    snapshot: Option<Arc<Snapshot>>,
+
+    /// The last write that began, and the last that is durable.
+    begun: Option<Ticket>,
+    durable: Option<Ticket>,
+    /// The messages that wait, each with its write.
+    held: VecDeque<(Ticket, Outgoing<P::Message>)>,
+
+    machine: M,
+    applied: LogIndex,
+    /// The members as of `applied`.
+    members: Membership,
+
+    /// The application and the projection that the protocol has not heard of yet.
+    unreported: Option<(LogIndex, Vec<Applied>)>,
+    projected: Option<Input<P::Message>>,
+    /// Whether the machine may have another expiry or more convictions than the protocol last heard.
+    changed: bool,
+    expiry: Option<Wall>,
+    convictions: usize,
+}
+
+impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
+    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is broken
+    /// if that fails.
+    pub fn recover(
+        config: &P::Config,
+        id: NodeId,
+        image: &DiskImage<P::Hard>,
+        machine: M,
+        hook: H,
+        seed: u64,
+        now: Now,
+    ) -> Self {
+        let mut node = Self {
+            outbox: Outbox::default(),
+            hook,
+            id,
+            protocol: P::recover(config, id, image, seed, now),
+            effects: Effects::new(),
+            broken: None,
+            format: image.format.clone(),
+            incarnation: image.incarnation,
+            hard: image.hard.clone(),
+            log: Log::after(image.base, &image.log),
+            snapshot: image.snapshot.clone(),
+            begun: None,
+            durable: None,
+            held: VecDeque::new(),
+            machine,
+            applied: LogIndex::ZERO,
+            members: image.first_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
+            unreported: None,
+            projected: None,
+            changed: false,
+            expiry: None,
+            convictions: 0,
+        };
+        if node.snapshot.is_some()
+            && let Err(fact) = node.restore()
+        {
+            node.halt(fact);
+        }
+        node
+    }
+
+    /// Passes one input to the protocol, and then the reports of all that it caused. A broken node ignores it.
+    pub fn step(&mut self, now: Now, input: Input<P::Message>) {
+        let mut next = Some(input);
+        while let Some(input) = next {
+            self.step_once(now, input);
+            next = self.next_report();
+        }
+    }
+
+    /// Passes one input and no report. A simulation takes them from [`Self::next_report`] and may delay them.
+    #[inline]
+    pub fn step_once(&mut self, now: Now, input: Input<P::Message>) {
+        if let Input::Written(ticket) = input {
+            self.release(ticket);
+        }
+        self.act(|protocol, effects| protocol.step(now, input, effects));
+    }
+
+    /// Calls `action` in place of [`Protocol::step`], and executes its effects in order.
+    #[inline]
+    pub fn act(&mut self, action: impl FnOnce(&mut P, &mut EffectsOf<P>)) {
+        if self.broken.is_none() {
+            action(&mut self.protocol, &mut self.effects);
+            let mut effects = std::mem::take(&mut self.effects);
+            let executed = effects.drain().try_for_each(|effect| self.execute(effect));
+            self.effects = effects;
+            if let Err(fact) = executed {
+                self.halt(fact);
+            }
+        }
+    }
+
+    /// The next input that tells the protocol about its state machine.
+    #[inline]
+    pub fn next_report(&mut self) -> Option<Input<P::Message>> {
+        if let Some((through, results)) = self.unreported.take() {
+            return Some(Input::Applied { through, results });
+        }
+        if self.changed {
+            let (expiry, convicted) = (self.machine.next_expiry(), self.machine.convicted());
+            if std::mem::replace(&mut self.expiry, expiry) != expiry {
+                return Some(Input::ExpiryAt(expiry));
+            }
+            self.changed = false;
+            if std::mem::replace(&mut self.convictions, convicted.len()) < convicted.len() {
+                return Some(Input::Convicted(convicted.to_vec()));
+            }
+        }
+        self.projected.take()
+    }
+
+    /// Stops the node because `fact` does not hold. Only the first call counts.
+    pub fn halt(&mut self, fact: &str) {
+        if self.broken.is_none() {
+            self.broken = Some(fact.into());
+            self.hook.on_halted(fact);
+        }
+    }
+
+    /// The error is the invariant that does not hold.
+    fn execute(&mut self, effect: EffectOf<P>) -> Result<(), &'static str> {
+        let id = self.hook.on_effect(&effect);
+        match effect {
+            Effect::Send { to, message, after } => {
+                self.send_or_hold(Outgoing { to, id, cause: self.hook.cause(), message }, after);
+            }
+            Effect::Write(write) => self.write(write)?,
+            Effect::Apply { from, through } => self.apply(from, through)?,
+            Effect::Restore { index } => {
+                self.restore()?;
+                self.unreported.get_or_insert_default().0 = index;
+            }
+            Effect::Snapshot { .. } => self.outbox.snapshots.push(self.freeze()),
+            Effect::Project { edge, .. } => {
+                let (digest, data) = self.machine.snapshot(Some(&edge.ranges));
+                self.projected = Some(Input::Projected { index: self.applied, digest, data });
+            }
+            Effect::Read { index, .. } if index > self.applied => {
+                return Err("a read waits until its index is applied");
+            }
+            Effect::Read { request, how, .. } => {
+                let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
+                self.execute(Effect::Answer { client: request.client, number: request.number, outcome })?;
+            }
+            Effect::Answer { client, number, outcome } => {
+                self.outbox.answers.push(Answer { from: self.id, client, number, id, outcome });
+            }
+            Effect::AnswerOperator(answer) => self.outbox.operator.push(answer),
+            Effect::Note(_) => {}
+            Effect::Broken(fact) => return Err(fact),
+        }
+        Ok(())
+    }
+
+    /// Holds a message until the write `after` is durable. A vote that left earlier could be given twice after a crash.
+    fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<Ticket>) {
+        let Some(ticket) = after.filter(|_| after > self.durable) else { return self.depart(message) };
+        self.held.push_back((ticket, message));
+        if self.held.len() > MAX_HELD
+            && let Some((_, lost)) = self.held.pop_front()
+        {
+            self.hook.on_lost(lost.id);
+        }
+    }
+
+    /// Sends the messages that waited for this write or an earlier one.
+    fn release(&mut self, written: Ticket) {
+        self.durable = self.durable.max(Some(written));
+        while let Some((_, message)) = self.held.pop_front_if(|(after, _)| *after <= written) {
+            self.depart(message);
+        }
+    }
+
+    fn depart(&mut self, message: Outgoing<P::Message>) {
+        self.hook.on_departed(message.id);
+        self.outbox.messages.push(message);
+    }
+
+    fn write(&mut self, write: Write<P::Hard>) -> Result<(), &'static str> {
+        if let Some(hard) = &write.hard {
+            self.hard.absorb(hard.clone());
+        }
+        if write.snapshot.is_some() {
+            self.snapshot.clone_from(&write.snapshot);
+        }
+        if let Some(base) = write.compact {
+            self.log.compact(base);
+        }
+        if let Some(from) = write.truncate {
+            self.log.truncate(from);
+        }
+        if !write.append.iter().all(|entry| self.log.append(Arc::clone(entry))) {
+            return Err("a write continues the log without a gap");
+        }
+        self.begun = Some(write.ticket);
+        self.outbox.writes.push(write);
+        Ok(())
+    }
+
+    fn apply(&mut self, from: LogIndex, through: LogIndex) -> Result<(), &'static str> {
+        if from != self.applied.next() || from > through || self.log.get(from).and(self.log.get(through)).is_none() {
+            return Err("entries are applied in order, and only what is in the log");
+        }
+        let (last, results) = self.unreported.get_or_insert_default();
+        for entry in self.log.between(from, through) {
+            results.extend(self.machine.apply(entry).filter(|_| self.hook.needs_result(&self.protocol, entry)));
+            if entry.kind == EntryKind::Configuration
+                && let Some(members) = Membership::decode(&entry.payload)
+            {
+                self.members = members;
+            }
+        }
+        (*last, self.applied, self.changed) = (through, through, true);
+        self.hook.on_applied(through, &self.machine);
+        Ok(())
+    }
+
+    fn restore(&mut self) -> Result<(), &'static str> {
+        let snapshot = self.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
+        self.hook.restore(&mut self.machine, snapshot)?;
+        (self.applied, self.members, self.changed) = (snapshot.meta.index, snapshot.meta.membership.clone(), true);
+        Ok(())
+    }
+}
+
+impl<P: Protocol, M, H> Durable<P, M, H> {
+    /// Says whether the protocol makes notes for the hook. At first it makes none.
+    pub fn set_listening(&mut self, listening: bool) {
+        self.effects = if listening { Effects::listening() } else { Effects::new() };
+    }
+
+    /// When the node needs [`Input::DeadlineReached`]. A broken node has no deadline.
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.protocol.next_deadline().filter(|_| self.broken.is_none())
+    }
+
+    /// Why the node has stopped, if it has.
+    pub fn broken(&self) -> Option<&str> {
+        self.broken.as_deref()
+    }
+
+    /// The protocol.
+    pub fn protocol(&self) -> &P {
+        &self.protocol
+    }
+
+    /// The state machine.
+    pub fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// The last entry that the state machine has applied.
+    pub fn applied(&self) -> LogIndex {
+        self.applied
+    }
+
+    /// The members as of the last applied entry.
+    pub fn members(&self) -> &Membership {
+        &self.members
+    }
+
+    /// The log, with the entries that are not durable yet.
+    pub fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// The newest snapshot. It may not be durable yet.
+    pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
+        self.snapshot.as_ref()
+    }
+
+    /// The last write, if it is not durable yet.
+    pub fn writing(&self) -> Option<Ticket> {
+        self.begun.filter(|_| self.begun > self.durable)
+    }
+
+    /// The store's content once all writes are durable.
+    pub fn image(&self) -> DiskImage<P::Hard> {
+        let (hard, log) = (self.hard.clone(), self.log.iter().cloned().collect());
+        let (format, snapshot) = (self.format.clone(), self.snapshot.clone());
+        DiskImage { format, incarnation: self.incarnation, hard, log, base: self.log.base(), snapshot }
+    }
+}

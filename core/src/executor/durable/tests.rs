@@ -1,0 +1,1 @@
+//! Does the durable executor keep its contract?
