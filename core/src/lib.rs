@@ -50,9 +50,10 @@
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: what the Byzantine protocols share.
-//! 4. [`machine`]: state machines and client sessions. [`executor`] runs them in memory.
+//! 4. [`machine`]: state machines and client sessions.
 //! 5. [`protocols`]: one folder for each protocol, and the registry.
 //! 6. [`event`], [`record`], [`wire`]: the types that join all protocols for observers.
+//! 7. [`executor`]: runs a node, in memory or on its owner's disk.
 
 // Tests may; a protocol path says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]

@@ -46,7 +46,8 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///
 /// An *executor* runs the protocol: it starts a node by [`recover`](Self::recover), calls [`step`](Self::step) with
 /// each input, one after the other, and carries out the effects in their order. A step may have none.
-/// [`Executor`](crate::executor::Executor) does this in memory.
+/// [`Executor`](crate::executor::Executor) does this in memory, and [`Durable`](crate::executor::Durable) for a real
+/// disk.
 ///
 /// # A node's store
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits

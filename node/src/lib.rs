@@ -1,17 +1,23 @@
 //! The native node: runs a protocol on a real machine.
 //!
-//! This crate supplies the clocks, the store and the connections. It keeps the same contract as the simulator and
-//! publishes the same records.
+//! The core's [`Durable`](quorumscope_core::executor::Durable) executor keeps the protocol's contract without I/O. This
+//! crate supplies the clocks, the store and the connections.
 //!
-//! - [`Daemon`] is a server: it joins a node with its `disk`, its [`peers`], its [`api`] and its [`telemetry`].
-//! - [`Node`] runs an event loop and a `writer` thread. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
-//! - `executor` turns effects into writes, messages and records, and `gateway` turns requests into proposals. Neither
-//!   does I/O.
-//! - [`groups`] runs many Raft groups with any state machine in one process.
-//! - [`federation`] is a server that runs agents on three such groups.
-//! - [`shards`] is a server that divides keys among many such groups.
-//! - [`config`], [`keys`], [`token`] and [`tls`] say who a node is and whom it trusts.
-//! - [`Host`] runs the page's cluster in one process. Its nodes talk through the relay (`link`).
+//! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
+//! - [`Node`] embeds a node in a program. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
+//! - [`Host`] runs the page's cluster in one process.
+//!
+//! # Layers
+//!
+//! Each layer is a folder, and imports only the layers before it.
+//!
+//! 1. `os`: clocks and random bytes.
+//! 2. `storage`: the [`Store`], its files and its writer thread.
+//! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`] and [`backup`].
+//! 4. `net`: the links to the [`peers`] and to the relay.
+//! 5. `node`: the event loop of one key-value node.
+//! 6. [`groups`]: many Raft groups in one process, and the event loops of a federation and of shards.
+//! 7. `server`: the [`api`], [`telemetry`], and the programs that join all layers.
 //!
 //! **Time.** A node reads two clocks of its own: a monotonic one that counts suspend, for
 //! deadlines, and the wall clock, for log time. The global time of its records is its own
@@ -19,50 +25,32 @@
 //! monotonic clock. Nodes of one process share one estimate; those of several machines differ as
 //! much as their wall clocks do.
 
-pub mod api;
-pub mod backup;
-mod client;
-mod clock;
-pub mod config;
-mod daemon;
-mod disk;
-mod entropy;
-mod executor;
-pub mod federation;
-mod gateway;
 pub mod groups;
-mod handle;
-mod hooks;
-mod host;
-pub mod keys;
-mod link;
-mod monitor;
+mod net;
 mod node;
-mod observed;
-pub mod peers;
-mod propose;
-mod protocols;
-mod secret;
-pub mod shards;
-mod signatures;
-mod store;
-pub mod telemetry;
-pub mod tls;
-pub mod token;
-mod writer;
+mod os;
+mod server;
+mod setup;
+mod storage;
 
-pub use clock::{Clock, unix_now_us};
-pub use daemon::{Daemon, DaemonError, ROOM, Retired};
-pub use disk::{
+pub use groups::federation;
+pub use net::link::Address;
+pub use net::peers;
+pub use node::handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};
+pub use node::hooks::{Hooks, NoHooks};
+pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Span};
+pub use node::propose::{Placed, ProposeError};
+pub use node::settings::ROOM;
+pub use node::{DaemonError, Node, NodeSettings, StartError};
+pub use os::clock::{Clock, unix_now_us};
+pub use os::entropy::{NoEntropy, random_seed, random_token};
+pub use quorumscope_core::executor::Report;
+pub use server::daemon::{Daemon, Retired};
+pub use server::group_daemon::GroupDaemon;
+pub use server::host::{Host, HostError, HostSettings};
+pub use server::{api, telemetry};
+pub use setup::{backup, config, keys, tls, token};
+pub use storage::disk::{
     Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
 };
-pub use entropy::{NoEntropy, random_seed, random_token};
-pub use executor::Report;
-pub use handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};
-pub use hooks::{Hooks, NoHooks};
-pub use host::{Host, HostError, HostSettings};
-pub use link::Address;
-pub use node::{Node, NodeSettings, StartError};
-pub use observed::{Counters, LATENCY_BOUNDS_US, Observed, Span};
-pub use propose::{Placed, ProposeError};
-pub use store::{MemoryStore, Store, StoreError};
+pub use storage::store::{MemoryStore, Store, StoreError};

@@ -1,4 +1,4 @@
-//! Do top-level modules import each other in a circle?
+//! Do top-level modules import each other in a circle, or against the order of their layers?
 //!
 //! The check reads the `crate::` and `super::` paths of production code. It relies on rustfmt's layout to skip items
 //! under `#[cfg(test)]`.
@@ -10,16 +10,20 @@ use std::{fs, io};
 /// The modules of the laboratory that must form layers. In core, all must.
 const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
 
+/// The top-level modules of the node. Each may import only those before it.
+const NODE_LAYERS: [&str; 7] = ["os", "storage", "setup", "net", "node", "groups", "server"];
+
 /// For each pair of importer and imported module, one file that shows the import.
 type Imports = BTreeMap<(String, String), String>;
 
-/// One line for each import that is part of a circle.
+/// One line for each import that is part of a circle, or that runs upwards in the node.
 pub fn find(root: &Path) -> io::Result<Vec<String>> {
-    let (mut core, mut lab) = (Imports::new(), Imports::new());
+    let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
     read(root, "core/src", &mut core)?;
     read(root, "lab/src", &mut lab)?;
+    read(root, "node/src", &mut node)?;
     lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
-    Ok([circles(&core), circles(&lab)].concat())
+    Ok([circles(&core), circles(&lab), upwards(&node, &NODE_LAYERS)].concat())
 }
 
 fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
@@ -81,6 +85,13 @@ fn circles(imports: &Imports) -> Vec<String> {
     closing.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
 }
 
+/// A name that is no layer counts too: a re-export of the crate's root could hide any import.
+fn upwards(imports: &Imports, layers: &[&str]) -> Vec<String> {
+    let rank = |name: &str| layers.iter().position(|layer| *layer == name);
+    let wrong = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
+    wrong.map(|((from, to), file)| format!("{file} imports `{to}`, which is no layer below `{from}`")).collect()
+}
+
 fn reaches(imports: &Imports, start: &str, goal: &str) -> bool {
     let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
     while let Some(module) = open.pop() {
@@ -109,5 +120,12 @@ mod tests {
         };
         assert_eq!(found(&[("a", "a"), ("a", "b"), ("b", "c"), ("a", "c")]), 0);
         assert_eq!(found(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")]), 3);
+    }
+
+    #[test]
+    fn a_layer_imports_only_itself_and_lower_layers() {
+        let found =
+            |(from, to): (&str, &str)| upwards(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len();
+        assert_eq!([("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(found), [0, 0, 1, 1, 1]);
     }
 }

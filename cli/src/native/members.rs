@@ -9,8 +9,8 @@ use hyper::Method;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::join::Permissions;
 use quorumscope_node::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
-use quorumscope_node::federation::{Invitation, Server};
-use quorumscope_node::{DaemonError, StoreError};
+use quorumscope_node::federation::Invitation;
+use quorumscope_node::{Daemon, DaemonError, StoreError};
 use serde_json::{Value, json};
 
 use super::kv::{self, Target};
@@ -180,7 +180,7 @@ fn join(join: &Join) -> Result<String, Failure> {
     kv::with_client(&bootstrap, join.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", asked.to_string()).await?)
     })?;
-    match Server::init(&config) {
+    match Daemon::init(&config) {
         Ok(()) | Err(DaemonError::Store(StoreError::Formatted)) => {
             Ok(format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display()))
         }

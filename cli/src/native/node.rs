@@ -8,8 +8,7 @@ use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
 use quorumscope_node::config::NodeConfig;
-use quorumscope_node::federation::Server;
-use quorumscope_node::{Daemon, DaemonError, Retired, StoreError, shards, telemetry};
+use quorumscope_node::{Daemon, DaemonError, GroupDaemon, Retired, StoreError, telemetry};
 
 use super::told_to_stop;
 use crate::failure::Failure;
@@ -65,12 +64,7 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
     let mut stop = std::pin::pin!(told_to_stop());
     if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
-        let run = async {
-            Ok(match config.cluster.shards {
-                Some(_) => shards::Server::start(config).await?.failure().await,
-                None => Server::start(config).await?.failure().await,
-            })
-        };
+        let run = async { Ok(GroupDaemon::start(config).await?.failure().await) };
         let ended = tokio::select! { biased; () = stop => return Ok(()), ended = run => ended };
         return Err(ended.map_or_else(|error| failure(&data, &error), stopped));
     }

@@ -3,10 +3,12 @@
 //! - [`Executor`] holds one node of any protocol, its store and its state machine in memory. It carries out each effect
 //!   at once. A [`Cluster`] connects several of them in one process.
 //! - [`Durable`] runs a node on a real disk. It hands out each write, and holds a message until its write is durable.
+//! - [`Recorded`] is a durable key-value node that also publishes records.
 
 mod cluster;
 mod durable;
 mod machine;
+mod recorded;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -17,6 +19,7 @@ use std::collections::VecDeque;
 pub use cluster::Cluster;
 pub use durable::{Durable, Frozen, Hook, Outbox, Outgoing};
 pub use machine::Machine;
+pub use recorded::{Clock, Recorded, Recorder, Report};
 
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};
 use crate::storage::DiskImage;

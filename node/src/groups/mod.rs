@@ -5,10 +5,13 @@
 //!
 //! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
 //! the [`Event`]s. One turn makes one write for each group, however many proposals it has. Read `group` next.
+//! [`federation`] and `shards` are two such owners.
 //!
 //! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
+pub mod federation;
 mod group;
+pub(crate) mod shards;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -18,23 +21,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::{Durable, Machine, Outgoing};
 use quorumscope_core::protocol::{Input, OperatorAnswer, Outcome};
 use quorumscope_core::protocols::raft::{self, HardState};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span};
 use serde::{Deserialize, Serialize};
+use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinSet;
 
-use crate::clock::Clock;
-use crate::config::NodeConfig;
-use crate::daemon::{self, DaemonError};
-use crate::disk::DiskSettings;
-use crate::node::StartError;
-use crate::observed::Reading;
-use crate::peers::Peers;
-use crate::store::Store;
+use crate::net::peers::Peers;
+use crate::node::observed::Reading;
+use crate::node::{StartError, settings};
+use crate::os::clock::Clock;
+use crate::setup::config::NodeConfig;
+use crate::storage::disk::DiskSettings;
+use crate::storage::store::Store;
 pub use group::Group;
+use tally::Tally;
 
 /// One turn takes at most this many packets, so that timers and disks get their turn.
 const PACKETS_PER_TURN: usize = 1_024;
@@ -88,18 +93,19 @@ pub struct Groups<M> {
     work: Arc<Notify>,
 }
 
-/// The Raft settings of a node's configuration, with the cluster's first voters.
-///
-/// # Errors
-/// The configuration's timeouts cannot work.
-pub fn raft_settings(config: &NodeConfig) -> Result<raft::Config, DaemonError> {
-    daemon::settings::raft(config)
+/// An event loop that runs, and what its API needs.
+pub(crate) struct Launched<H> {
+    pub(crate) handle: H,
+    /// The event loop. It returns why it ended.
+    pub(crate) tasks: JoinSet<String>,
+    pub(crate) listener: TcpListener,
+    pub(crate) peers: Peers,
 }
 
 /// The store in the subfolder `name` of a node's data folder. It opens only under this name.
 #[must_use]
 pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
-    let mut settings = daemon::settings::disk(config);
+    let mut settings = settings::disk(config);
     settings.folder.push(name);
     settings.identity.protocol = name.into();
     settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
@@ -139,8 +145,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         seed: u64,
     ) -> Result<(), StartError> {
         config.validate()?;
-        let raft = quorumscope_core::protocol::Protocol::recover(config, self.node, image, seed, self.clock.now());
-        self.groups.insert(id, Group::start(id, raft, store, blank, self.work.clone())?);
+        let executor =
+            Durable::recover(config, self.node, image, blank.clone(), Tally::default(), seed, self.clock.now());
+        self.groups.insert(id, Group::start(id, executor, store, blank, self.work.clone())?);
         self.work.notify_one();
         Ok(())
     }
@@ -189,8 +196,8 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// How long the oldest unfinished write of any group has waited.
     #[must_use]
     pub fn disk_wait(&self) -> Duration {
-        let oldest = self.groups.values().filter_map(Group::writing_since).min();
-        Duration::from_micros(oldest.map_or(0, |since| (self.clock.now().mono - since).0))
+        let now = self.clock.now().mono;
+        self.groups.values().map(|group| group.writer.wait(now)).max().unwrap_or_default()
     }
 
     /// A replica for metrics and health checks, under this name.
@@ -212,7 +219,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
 
     /// Waits until a turn has something to do, or until the owner's own deadline. Cancelling it loses nothing.
     pub async fn wait(&mut self, until: Option<Mono>) {
-        let deadlines = self.groups.values().filter_map(Group::next_deadline).chain(until);
+        let deadlines = self.groups.values().filter_map(|group| group.executor.next_deadline()).chain(until);
         let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, Mono::min);
         if self.first.is_none() {
             tokio::select! {
@@ -245,8 +252,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         // After the packets: a node that was starved hears its leader before it misses it.
         for (id, group) in &mut self.groups {
             group.turn(self.clock.now(), events);
-            for (to, message) in group.outgoing.drain(..) {
-                group.tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));
+            let Durable { outbox, hook: tally, .. } = &mut group.executor;
+            for Outgoing { to, message, .. } in outbox.messages.drain(..) {
+                tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));
             }
         }
     }

@@ -1,23 +1,22 @@
-//! The counters of one group's replica. They mean what those of a key-value node mean, and decide nothing.
+//! The counters of one group's replica. They mean what those of a key-value node mean.
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::protocol::{Outcome, Role};
+use quorumscope_core::entry::{Entry, Proposal};
+use quorumscope_core::executor::{Hook, Machine};
+use quorumscope_core::protocol::{Effect, EffectOf, Outcome, Role};
 use quorumscope_core::protocols::raft::Raft;
-use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Term};
+use quorumscope_core::types::{ClientId, Mono, RecordId, RequestNumber};
+use quorumscope_core::wire::Answer;
 
-use crate::observed::Counters;
+use crate::node::observed::{Counters, Elections};
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) counters: Counters,
+    pub(super) elections: Elections,
     /// When each unanswered command was submitted. Raft bounds their number, and answers each.
     pub(super) pending: BTreeMap<(ClientId, RequestNumber), Mono>,
-    /// The last term in which it was a candidate.
-    campaigned: Option<Term>,
-    /// The last leader that it knew, and that leader's term.
-    leader: Option<(NodeId, Term)>,
 }
 
 impl Tally {
@@ -29,23 +28,27 @@ impl Tally {
         });
     }
 
-    pub(super) fn on_answer(&mut self, now: Mono, request: (ClientId, RequestNumber), outcome: &Outcome) {
-        let Some(since) = self.pending.remove(&request) else { return };
+    pub(super) fn on_answer(&mut self, now: Mono, Answer { client, number, outcome, .. }: &Answer) {
+        if matches!(outcome, Outcome::Read { .. }) {
+            return self.counters.reads += 1;
+        }
+        let Some(since) = self.pending.remove(&(*client, *number)) else { return };
         match outcome {
             Outcome::Applied { .. } => self.counters.on_committed((now - since).0),
             Outcome::NotLeader { .. } | Outcome::Overloaded | Outcome::TooLarge { .. } => self.counters.rejected += 1,
             Outcome::Unknown | Outcome::Accepted { .. } | Outcome::Replied(_) | Outcome::Read { .. } => {}
         }
     }
+}
 
-    /// Looks at Raft after a step.
-    pub(super) fn look(&mut self, raft: &Raft) {
-        let term = raft.current_term();
-        if raft.role() == Role::Candidate {
-            self.counters.elections += u64::from(self.campaigned.replace(term) != Some(term));
-        }
-        if let Some(leader) = raft.leader() {
-            self.counters.leader_changes += u64::from(self.leader.replace((leader, term)) != Some((leader, term)));
-        }
+impl<M: Machine> Hook<Raft, M> for Tally {
+    fn on_effect(&mut self, effect: &EffectOf<Raft>) -> RecordId {
+        self.counters.snapshots += u64::from(matches!(effect, Effect::Restore { .. }));
+        RecordId::default()
+    }
+
+    /// Only a leader's own entries have clients.
+    fn needs_result(&self, raft: &Raft, entry: &Entry) -> bool {
+        raft.role() == Role::Leader && entry.term == raft.current_term()
     }
 }

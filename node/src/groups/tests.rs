@@ -10,7 +10,7 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex};
 
 use super::*;
-use crate::keys::{self, Plan};
+use crate::setup::keys::{self, Plan};
 use crate::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
@@ -63,7 +63,7 @@ impl Site {
                 member.peer = listener.local_addr().unwrap().to_string();
             }
             (config.node.segment_bytes, config.consensus.snapshot_threshold) = (Some(64 << 10), Some(8));
-            let members = Membership::of(raft_settings(&config).unwrap().voters);
+            let members = Membership::of(settings::raft(&config).unwrap().voters);
             let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, members);
             GROUPS.iter().for_each(|id| DiskStore::init(&disk_settings(&config, &id.0.to_string()), &image).unwrap());
             config
@@ -79,7 +79,7 @@ impl Site {
         for id in GROUPS {
             let mut store = DiskStore::new(disk_settings(config, &id.0.to_string()));
             let (image, seed) = (store.open().unwrap(), crate::random_seed().unwrap());
-            groups.add(id, &raft_settings(config).unwrap(), (store, &image), Tape::default(), seed).unwrap();
+            groups.add(id, &settings::raft(config).unwrap(), (store, &image), Tape::default(), seed).unwrap();
         }
         self.nodes.insert(node, groups);
     }

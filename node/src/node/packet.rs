@@ -10,9 +10,9 @@ use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{Mono, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
-use super::life::EventLoop;
-use crate::executor::Outgoing;
-use crate::protocols::Native;
+use super::event_loop::EventLoop;
+use crate::node::protocols::Native;
+use quorumscope_core::executor::Outgoing;
 
 /// An image travels in parts of this size.
 const PART_BYTES: usize = 1 << 20;
@@ -45,7 +45,7 @@ impl<P: Native> EventLoop<P> {
                 self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
             }
-            Ok(Packet::Requests(bundle)) => self.executor.on_bundles(from, vec![bundle]),
+            Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),
             Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
             Ok(Packet::Part { .. }) => {}
             Err(_) => self.monitor.counters.messages_lost += 1,
@@ -54,7 +54,7 @@ impl<P: Native> EventLoop<P> {
 
     /// Sends over the direct links, or else through the relay. The protocols repeat what is lost.
     pub(super) fn send_messages(&mut self) {
-        let mut messages = std::mem::take(&mut self.executor.output.messages);
+        let mut messages = std::mem::take(&mut self.executor.outbox().messages);
         for outgoing in messages.drain(..) {
             let id = outgoing.id;
             let sent = match (&self.peers, outgoing) {
@@ -68,7 +68,7 @@ impl<P: Native> EventLoop<P> {
                 self.executor.on_returned(id, DropReason::ReceiverDown);
             }
         }
-        self.executor.output.messages = messages;
+        self.executor.outbox().messages = messages;
     }
 
     pub(super) fn send_to_voters(&self, bundle: &Arc<Bundle>) {

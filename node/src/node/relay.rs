@@ -6,14 +6,15 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use quorumscope_core::record::DropReason;
+use quorumscope_core::record::{Body, DropReason};
 use quorumscope_core::wire::{Answer, Batch, Envelope, Frame, Records, decode_message, encode_message};
 use tokio::sync::mpsc;
 
-use super::life::EventLoop;
-use crate::executor::Outgoing;
-use crate::link::{Link, LinkEvent};
-use crate::protocols::Native;
+use super::event_loop::EventLoop;
+use crate::net::link::{Link, LinkEvent};
+use crate::node::protocols::Native;
+use crate::os::clock::Clock;
+use quorumscope_core::executor::Outgoing;
 
 /// Messages that a paused node keeps for later, as its machine's buffers would.
 const MAX_STALLED: usize = 1_024;
@@ -56,8 +57,8 @@ impl<P: Native> EventLoop<P> {
             LinkEvent::Up if self.peers.is_some() => {}
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 (relay.up, relay.lost) = (true, false);
-                self.executor.output.records.clear();
-                self.executor.set_epoch(cluster.epoch_unix_us);
+                self.executor.recorder().records.clear();
+                self.executor.set_clock(Clock::since_epoch(cluster.epoch_unix_us));
                 self.executor.set_watched(true);
                 self.executor.record_state(true, false);
             }
@@ -76,7 +77,8 @@ impl<P: Native> EventLoop<P> {
             LinkEvent::Frame(Frame::Resync { round }) => {
                 self.publish();
                 self.executor.record_state(false, self.work.paused);
-                let (at, records) = (self.executor.global_time(), std::mem::take(&mut self.executor.output.records));
+                let (at, records) =
+                    (self.executor.global_time(), std::mem::take(&mut self.executor.recorder().records));
                 self.push(&Frame::Records(Records { round: Some(round), at, records }));
             }
             // A node with direct links takes no message and no request from the relay.
@@ -95,7 +97,7 @@ impl<P: Native> EventLoop<P> {
 
     pub(super) fn set_paused(&mut self, paused: bool) {
         if std::mem::replace(&mut self.work.paused, paused) != paused {
-            self.executor.on_paused(paused);
+            self.executor.tell(if paused { Body::Paused } else { Body::Resumed });
         }
         while !paused && let Some(frame) = self.relay.as_mut().and_then(|relay| relay.stalled.pop_front()) {
             self.on_frame(frame);
@@ -147,11 +149,11 @@ impl<P: Native> EventLoop<P> {
         let Some(relay) = &mut self.relay else { return };
         if relay.up {
             let at = self.executor.global_time();
-            for frame in Batch::frames(self.executor.output.records.drain(..), at) {
+            for frame in Batch::frames(self.executor.recorder().records.drain(..), at) {
                 relay.push(frame);
             }
-        } else if self.executor.output.records.len() > MAX_UNPUBLISHED {
-            self.executor.output.records.clear();
+        } else if self.executor.recorder().records.len() > MAX_UNPUBLISHED {
+            self.executor.recorder().records.clear();
             self.executor.set_watched(false);
             relay.lost = true;
         }

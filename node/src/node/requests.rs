@@ -4,25 +4,24 @@
 //! command as a client would, and answers once its own replica has executed it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::entry::{EntryKind, Proposal};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::record::Body;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 use tokio::sync::oneshot;
 
-use super::life::EventLoop;
-use crate::gateway::Finished;
-use crate::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
-use crate::observed::{Counters, Observed};
-use crate::propose::ProposeError;
-use crate::protocols::Native;
+use super::event_loop::EventLoop;
+use crate::node::gateway::Finished;
+use crate::node::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
+use crate::node::observed::{Counters, Observed};
+use crate::node::propose::ProposeError;
+use crate::node::protocols::Native;
 
 /// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
@@ -62,7 +61,7 @@ impl<P: Native> EventLoop<P> {
             Control::Snapshot => self.executor.on_snapshot_asked(),
             Control::Transfer(to, answer) => {
                 tracing::info!(peer = %to, "was asked to hand over");
-                let _ = answer.send(self.executor.on_transfer_asked(to));
+                let _ = answer.send(self.hand_over(to));
             }
             Control::Change(change, answer) => drop(answer.send(self.executor.on_change_asked(change))),
         }
@@ -141,7 +140,7 @@ impl<P: Native> EventLoop<P> {
             if to_all {
                 self.send_to_voters(&bundle);
             }
-            self.executor.on_bundles(self.node, vec![bundle]);
+            self.executor.on_bundle(self.node, bundle);
         }
     }
 
@@ -165,7 +164,7 @@ impl<P: Native> EventLoop<P> {
 
     /// Passes the node's answers to the callers that wait for them.
     pub(super) fn answer(&mut self, now: Mono) {
-        let mut answers = std::mem::take(&mut self.executor.output.answers);
+        let mut answers = std::mem::take(&mut self.executor.outbox().answers);
         for answer in answers.drain(..) {
             // Other replicas may hold a request that this one has no room for. It waits, and the sweep repeats it.
             if self.signer.is_some() && answer.outcome == Outcome::Overloaded {
@@ -178,11 +177,11 @@ impl<P: Native> EventLoop<P> {
                 finished => {
                     self.executor.on_answer_taken(answer.id);
                     let finished = finished.unwrap_or(Finished::Other);
-                    self.monitor.on_finished(now, finished, self.executor.output.applying);
+                    self.monitor.on_finished(now, finished, self.executor.hook.applying);
                 }
             }
         }
-        self.executor.output.answers = answers;
+        self.executor.outbox().answers = answers;
     }
 
     fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
@@ -210,15 +209,15 @@ impl<P: Native> EventLoop<P> {
 
     /// Makes one backup at a time, because each takes as much memory as the state.
     fn back_up(&mut self, answer: oneshot::Sender<Arc<Snapshot>>) {
-        let Some(meta) = self.executor.state_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
+        let Some(meta) = self.executor.applied_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
             return;
         };
         self.executor.tell(Body::BackupBegan { index: meta.index });
-        let (state, busy) = (self.executor.state(), Arc::clone(&self.work.backup));
+        let (state, busy) = (self.executor.freeze(), Arc::clone(&self.work.backup));
         tokio::task::spawn_blocking(move || {
-            let made = state.make();
+            let made = state.make(Sessions::default());
             drop(busy);
-            if let Some(made) = made {
+            if let Ok(made) = made {
                 let meta = SnapshotMeta { digest: made.digest, ..meta };
                 drop(answer.send(Arc::new(Snapshot { meta, data: made.data })));
             }
@@ -238,19 +237,8 @@ impl<P: Native> EventLoop<P> {
     }
 
     fn observe(&self, now: Mono) -> Observed {
-        let waited = self.work.unwritten.front().map_or(Span(0), |(_, since)| now - *since);
-        Observed {
-            status: self.executor.status(),
-            last_index: self.executor.log().last_index(),
-            catching_up_to: self.work.target.filter(|target| *target > self.executor.applied()),
-            members: self.executor.members().clone(),
-            snapshot_index: self.snapshot_index(),
-            snapshot_bytes: self.snapshot_bytes(),
-            pending: self.gateway.len() as u64,
-            disk_wait: Duration::from_micros(waited.0),
-            broken: self.executor.broken().map(str::to_owned),
-            counters: Counters { forged: self.executor.output.forged, ..self.monitor.counters.clone() },
-        }
+        let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
+        Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters)
     }
 }
 

@@ -1,1 +1,94 @@
-//! Does the durable executor keep its contract?
+//! Does the durable executor keep its contract? The tests hand it effects, as a protocol would.
+
+use super::*;
+use crate::entry::{Entry, Proposal};
+use crate::machine::kv::KeyValue;
+use crate::machine::session::Sessions;
+use crate::protocol::{ReadHow, ReadRequest};
+use crate::protocols::raft::testing::entry;
+use crate::protocols::raft::{AllOn, Config, HardState, Message, Raft, RequestVoteReply};
+use crate::types::{ClientId, RequestNumber, Term};
+
+const N1: NodeId = NodeId(1);
+
+type Node = Durable<Raft, Sessions<KeyValue>>;
+
+fn start() -> Node {
+    let image = DiskImage::formatted(1, N1, Membership::of(vec![N1]));
+    Node::recover(&Config::new(vec![N1], AllOn), N1, &image, Sessions::default(), (), 7, Now::default())
+}
+
+fn ticket(sequence: u64) -> Ticket {
+    Ticket { incarnation: Incarnation(0), sequence }
+}
+
+fn send(node: &mut Node, to: u32, after: Option<u64>) {
+    let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted: true });
+    node.act(|_, effects| effects.send(NodeId(to), vote, after.map(ticket)));
+}
+
+fn receivers(node: &mut Node) -> Vec<u32> {
+    node.outbox.messages.drain(..).map(|message| message.to.0).collect()
+}
+
+fn appending(entry: Entry) -> Write<HardState> {
+    let append = [Arc::new(entry)].into_iter().collect();
+    Write { ticket: ticket(1), hard: None, truncate: None, append, snapshot: None, compact: None }
+}
+
+#[test]
+fn a_message_is_held_until_its_own_write_is_durable() {
+    let mut node = start();
+    [(2, Some(1)), (3, None), (4, Some(2)), (5, Some(3))]
+        .into_iter()
+        .for_each(|(to, after)| send(&mut node, to, after));
+    assert_eq!(receivers(&mut node), [3]);
+    node.release(ticket(2));
+    assert_eq!(receivers(&mut node), [2, 4], "one report stands for both writes");
+    send(&mut node, 6, Some(2));
+    assert_eq!(receivers(&mut node), [6], "its write is durable already");
+}
+
+#[test]
+fn one_held_message_too_many_drops_the_oldest() {
+    let mut node = start();
+    (0..=MAX_HELD as u32).for_each(|to| send(&mut node, to, Some(1)));
+    node.release(ticket(1));
+    assert_eq!(receivers(&mut node), Vec::from_iter(1..=MAX_HELD as u32));
+}
+
+#[test]
+fn an_effect_against_the_contract_stops_the_node_before_the_next() {
+    let stops = |effect: &dyn Fn(&mut EffectsOf<Raft>), word: &str| {
+        let mut node = start();
+        node.act(|_, effects| {
+            effect(effects);
+            effects.answer(ClientId(1), RequestNumber(1), Outcome::Unknown);
+        });
+        assert!(node.broken().is_some_and(|fact| fact.contains(word)), "{:?}", node.broken());
+        assert!(node.outbox.answers.is_empty() && node.outbox.writes.is_empty() && node.next_deadline().is_none());
+    };
+    let (first, read) = (LogIndex(1), ReadRequest::linearizable(ClientId(1), RequestNumber(1), ""));
+    stops(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
+    stops(&|effects| effects.apply(first, first), "in the log");
+    stops(&|effects| effects.restore(first), "snapshot");
+    stops(&|effects| effects.read(read.clone(), first, ReadHow::Index), "read");
+}
+
+#[test]
+fn a_client_gets_its_answer_once_the_protocol_has_heard_the_report() {
+    let mut node = start();
+    let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
+    node.step(now, Input::DeadlineReached);
+    while let Some(ticket) = node.writing() {
+        node.step(now, Input::Written(ticket));
+    }
+    node.step(now, Input::Propose(vec![Proposal::open_session(ClientId(1), RequestNumber(1))]));
+    node.step_once(now, Input::Written(node.writing().unwrap()));
+    assert_eq!((node.applied(), node.outbox.answers.len()), (LogIndex(2), 0));
+    let report = node.next_report().unwrap();
+    assert!(matches!(node.next_report(), Some(Input::ExpiryAt(Some(_)))), "the session may expire");
+    assert_eq!(node.next_report(), None);
+    node.step_once(now, report);
+    assert!(matches!(node.outbox.answers[..], [Answer { outcome: Outcome::Applied { .. }, .. }]));
+}

@@ -1,0 +1,428 @@
+//! How does a live node publish the same records as the simulator?
+//!
+//! [`Recorded`] is a [`Durable`] key-value node. It records each input, verifies its signatures, and steps the node.
+//! Its owner supplies the [`Clock`] and the keys. This file handles inputs, and `recorder` the effects.
+
+mod recorder;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+pub use recorder::Recorder;
+use recorder::names_edges;
+
+use super::{Durable, Outbox};
+use crate::client::request::Bundle;
+use crate::crypto::{Claim, Verified, Verifier};
+use crate::edge;
+use crate::entry::{Entry, Proposal};
+use crate::machine::kv::KeyValue;
+use crate::machine::session::Sessions;
+use crate::membership::MembershipChange;
+use crate::protocol::{Input, OperatorAnswer, Outcome, ReadRequest};
+use crate::record::{Body, DropReason, NodeState, NodeStatus, Progress, Recordable};
+use crate::snapshot::{Base, Taken};
+use crate::storage::{DiskImage, Write};
+use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RecordId, RequestNumber, Span, Ticket, Time};
+
+/// A frame of the relay holds this much of a log. The relay's clients may not fill a log beyond it, and observers of a
+/// longer log see only its end.
+const MAX_LOG_BYTES: u64 = 3 << 20;
+
+/// The size of one entry without its payload.
+const ENTRY_BYTES: u64 = 64;
+
+/// A live node cannot measure its clock's drift, so it assumes the rate of global time.
+const TRUE_RATE_PPM: u32 = 1_000_000;
+
+/// A node remembers this many verified signatures. Proposals and certificates repeat them.
+const REMEMBERED: usize = 1_024;
+
+type Values = Sessions<KeyValue>;
+
+/// The clocks of a live node.
+pub trait Clock {
+    /// Both readings for one step.
+    fn now(&self) -> Now;
+
+    /// The estimate of the cluster's time at a reading of the monotonic clock. It never steps back.
+    fn global(&self, mono: Mono) -> Time;
+}
+
+/// A key-value node that makes records. It dereferences to its [`Durable`] executor, for reading.
+#[derive(Debug)]
+pub struct Recorded<P: Recordable, C> {
+    node: Durable<P, Values, Recorder<C>>,
+    /// `None` under a protocol without signatures.
+    keys: Option<Arc<dyn Verifier>>,
+    verified: Verified,
+    claims: Vec<Claim>,
+    forged: u64,
+    /// The last recorded status.
+    status: NodeStatus,
+}
+
+/// A node's state for its owner, who compares it with the records.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Report {
+    /// Its status.
+    pub status: NodeStatus,
+    /// Its log.
+    pub log: Vec<Arc<Entry>>,
+    /// The last entry that a snapshot has replaced.
+    pub base: Base,
+    /// The applied index and the digest of its state machine.
+    pub state: (LogIndex, Digest),
+    /// Its state machine.
+    pub machine: KeyValue,
+}
+
+impl<P: Recordable, C> Deref for Recorded<P, C> {
+    type Target = Durable<P, Values, Recorder<C>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.node
+    }
+}
+
+impl<P: Recordable, C: Clock> Recorded<P, C> {
+    /// Starts a node from its store. A Byzantine protocol needs `keys`. Only a `watched` node makes records.
+    pub fn start(
+        config: &P::Config,
+        id: NodeId,
+        image: &DiskImage<P::Hard>,
+        seed: u64,
+        clock: C,
+        keys: Option<Arc<dyn Verifier>>,
+        watched: bool,
+    ) -> Self {
+        // A Byzantine replica needs all results.
+        let (now, last) = (clock.now(), image.log.last().filter(|_| keys.is_none()));
+        let mut recorder = Recorder {
+            records: Vec::new(),
+            applying: (Mono(0), Mono(0)),
+            restoring: None,
+            node: id,
+            // Numbers must rise beyond those of earlier starts: no node records one each microsecond.
+            sequence: clock.global(now.mono).0,
+            clock,
+            real: now.mono,
+            ahead: Span(0),
+            watched,
+            cause: None,
+            replayed: last.map_or(Base::NONE, |entry| Base { index: entry.index, term: entry.term }),
+            tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
+                || image.log.iter().any(|entry| names_edges(entry)),
+        };
+        let (incarnation, mono) = (image.incarnation, now.mono);
+        let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
+        recorder.cause = Some(recorder.record(None, body));
+        let node = Durable::recover(config, id, image, Values::default(), recorder, seed, now);
+        let (verified, status) = (Verified::new(REMEMBERED), NodeStatus::default());
+        let mut node = Self { node, keys, verified, claims: Vec::new(), forged: 0, status };
+        node.set_watched(watched);
+        node.record_status();
+        node
+    }
+
+    /// The work that the owner must do.
+    pub fn outbox(&mut self) -> &mut Outbox<P, Values> {
+        &mut self.node.outbox
+    }
+
+    /// The records and timings that the owner takes.
+    pub fn recorder(&mut self) -> &mut Recorder<C> {
+        &mut self.node.hook
+    }
+
+    /// Replaces the clock with one of another epoch. Their monotonic readings must agree.
+    pub fn set_clock(&mut self, clock: C) {
+        self.node.hook.clock = clock;
+    }
+
+    /// Starts or stops recording.
+    pub fn set_watched(&mut self, watched: bool) {
+        self.node.hook.watched = watched;
+        self.node.set_listening(watched);
+    }
+
+    /// When the node needs [`Self::on_wake`], on its owner's clock.
+    pub fn next_wake(&self) -> Option<Mono> {
+        self.next_deadline().map(|deadline| Mono(deadline.0.saturating_sub(self.hook.ahead.0)))
+    }
+
+    /// A peer's message arrived; `id` names it.
+    pub fn on_message(&mut self, from: NodeId, id: RecordId, message: P::Message) {
+        let now = self.begin(Some(id), Body::Delivered { message: id });
+        if self.keys.is_none() || self.verify(|protocol, claims| protocol.claims(from, &message, claims)) {
+            return self.step(now, Input::Receive { from, message });
+        }
+        self.forged += 1;
+        self.step(now, Input::Forged { from });
+    }
+
+    /// A signed bundle of requests arrived from a node, perhaps this one.
+    pub fn on_bundle(&mut self, from: NodeId, bundle: Arc<Bundle>) {
+        let now = self.begin_requests(bundle.proposals().iter().map(|it| (it.client, it.number)));
+        if from == self.hook.node || self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+            return self.step(now, Input::Requests(vec![bundle]));
+        }
+        self.forged += 1;
+        self.step(now, Input::Forged { from });
+    }
+
+    /// Commands of this node's own clients.
+    pub fn on_proposals(&mut self, proposals: Vec<Proposal>) {
+        let now = self.begin_requests(proposals.iter().map(|it| (it.client, it.number)));
+        self.propose(now, proposals);
+    }
+
+    /// Reads of this node's own clients.
+    pub fn on_reads(&mut self, reads: Vec<ReadRequest>) {
+        let now = self.begin_requests(reads.iter().map(|it| (it.client, it.number)));
+        self.step(now, Input::Read(reads));
+    }
+
+    /// A command of a client of the relay arrived; `id` names it.
+    pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
+        let (client, number) = (proposal.client, proposal.number);
+        let now = self.begin_relayed(id, client, number);
+        let entries = self.log().last_index().0 - self.log().base().index.0 + 1;
+        if self.log().bytes() + entries * ENTRY_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES {
+            return self.node.act(|_, effects| effects.answer(client, number, Outcome::Overloaded));
+        }
+        self.propose(now, vec![proposal]);
+    }
+
+    /// A read of a client of the relay arrived; `id` names it.
+    pub fn on_question(&mut self, id: RecordId, request: ReadRequest) {
+        let now = self.begin_relayed(id, request.client, request.number);
+        self.step(now, Input::Read(vec![request]));
+    }
+
+    /// Handles a membership change. Returns `None` if the node is broken or has lost its store.
+    pub fn on_change_asked(&mut self, change: MembershipChange) -> Option<OperatorAnswer> {
+        let text = format!("{} is asked to change the members", self.hook.node);
+        self.answer_operator(text, Input::Reconfigure(Box::new(change)))
+    }
+
+    /// Handles a leadership transfer. Returns `None` if the node is broken or has lost its store.
+    pub fn on_transfer_asked(&mut self, to: NodeId) -> Option<OperatorAnswer> {
+        let text = format!("{} is asked to hand leadership to {to}", self.hook.node);
+        self.answer_operator(text, Input::TransferLeadership { to })
+    }
+
+    /// The clock may have reached the deadline.
+    pub fn on_wake(&mut self) {
+        let now = self.node.hook.read_clock();
+        if self.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
+            self.record_cause(None, Body::DeadlineReached);
+            self.step(now, Input::DeadlineReached);
+        }
+    }
+
+    /// Fires the timer now, by advancing the node's clock to its deadline.
+    pub fn on_timeout_asked(&mut self) {
+        let now = self.node.hook.read_clock();
+        let Some(deadline) = self.next_deadline() else { return };
+        self.node.act(|protocol, _| protocol.clock_skipped(deadline - now.mono));
+        let now = Now { mono: deadline.max(now.mono), ..now };
+        self.node.hook.ahead = now.mono - self.hook.real;
+        let moved = self.node.hook.record(None, Body::ClockChanged { mono: now.mono, rate_ppm: TRUE_RATE_PPM });
+        self.record_cause(Some(moved), Body::DeadlineReached);
+        self.step(now, Input::DeadlineReached);
+    }
+
+    /// The store holds this write and all before it.
+    pub fn on_written(&mut self, ticket: Ticket) {
+        let now = self.begin(None, Body::Written { ticket });
+        self.step(now, Input::Written(ticket));
+    }
+
+    /// The owner has made a snapshot.
+    pub fn on_snapshot_made(&mut self, taken: Taken) {
+        let now = self.begin(None, Body::SnapshotTaken { index: taken.index, bytes: taken.data.len() as u64 });
+        self.step(now, Input::SnapshotTaken(Box::new(taken)));
+    }
+
+    /// Handles a snapshot request.
+    pub fn on_snapshot_asked(&mut self) {
+        let now = self.begin(None, Body::SnapshotAsked);
+        self.step(now, Input::TakeSnapshot);
+    }
+
+    /// Records an event that is no input of the protocol.
+    pub fn tell(&mut self, body: Body) {
+        self.begin(None, body);
+    }
+
+    /// An answer stays in the process.
+    pub fn on_answer_taken(&mut self, message: RecordId) {
+        self.node.hook.record(Some(message), Body::Delivered { message });
+    }
+
+    /// An answer for a client of the relay leaves the node.
+    pub fn on_answer_sent(&mut self, message: RecordId) {
+        self.node.hook.record(Some(message), Body::Departed { message, arrives: None, duplicate: false });
+    }
+
+    /// A message did not reach its receiver.
+    pub fn on_returned(&mut self, message: RecordId, reason: DropReason) {
+        self.begin(Some(message), Body::Dropped { message, reason });
+    }
+
+    /// Stops the node because `fact` does not hold of its surroundings.
+    pub fn halt(&mut self, fact: &str) {
+        self.node.hook.cause = None;
+        self.node.halt(fact);
+    }
+
+    /// Records the whole node, for observers who missed records. `gap` says that records were lost.
+    pub fn record_state(&mut self, gap: bool, paused: bool) {
+        let mono = self.node.hook.read_clock().mono;
+        if gap {
+            self.node.hook.record(None, Body::Gap { missing: None });
+        }
+        let (image, base, status, writing) = (self.image(), self.shown_base(), self.status(), self.writing());
+        // Observers take the state's log for durable, so the rest follows as a write.
+        let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
+        let (log, append): (Vec<_>, Vec<_>) =
+            shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
+        let state = NodeState {
+            incarnation: image.incarnation,
+            up: self.broken().is_none(),
+            status,
+            hard: image.hard.into(),
+            log,
+            base,
+            snapshot: image.snapshot.map(|snapshot| snapshot.meta.clone()),
+            new_disk: image.format.is_none(),
+        };
+        self.record_cause(None, Body::NodeState(Box::new(state)));
+        if let Some(ticket) = writing {
+            let write =
+                Write { ticket, hard: None, truncate: None, append: append.into(), snapshot: None, compact: None };
+            self.node.hook.follow(|| Body::WriteBegan(write));
+        }
+        self.node.hook.follow(|| Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
+        if self.applied() > LogIndex::ZERO {
+            let applied = recorder::applied(self.applied(), self.machine());
+            self.node.hook.follow(|| applied);
+        }
+        if paused {
+            self.node.hook.follow(|| Body::Paused);
+        }
+    }
+
+    /// Its status now.
+    pub fn status(&self) -> NodeStatus {
+        self.protocol().node_status()
+    }
+
+    /// Its keys and values.
+    pub fn values(&self) -> &KeyValue {
+        self.machine().machine()
+    }
+
+    /// The number of messages that it dropped for a bad signature.
+    pub fn forged(&self) -> u64 {
+        self.forged
+    }
+
+    /// The voter with most of a leader's log, which takes over when the leader stops.
+    pub fn heir(&self) -> Option<NodeId> {
+        let voters = &self.members().voters;
+        let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
+        // Only a leader knows how far the others are.
+        self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
+    }
+
+    /// A copy of its state.
+    pub fn report(&self) -> Report {
+        Report {
+            status: self.status(),
+            log: self.log().iter().cloned().collect(),
+            base: self.log().base(),
+            state: (self.applied(), self.machine().digest()),
+            machine: self.values().clone(),
+        }
+    }
+
+    /// The node's own estimate of the cluster's time at its last step.
+    pub fn global_time(&self) -> Time {
+        self.hook.clock.global(self.hook.real)
+    }
+
+    /// Reads the clock, and records the event that begins a step.
+    fn begin(&mut self, cause: Option<RecordId>, body: Body) -> Now {
+        let now = self.node.hook.read_clock();
+        self.record_cause(cause, body);
+        now
+    }
+
+    /// The last request is the step's cause.
+    fn begin_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
+        let now = self.node.hook.read_clock();
+        requests.for_each(|(client, number)| self.record_cause(None, Body::Proposed { client, number }));
+        now
+    }
+
+    fn begin_relayed(&mut self, id: RecordId, client: ClientId, number: RequestNumber) -> Now {
+        let now = self.begin(Some(id), Body::Delivered { message: id });
+        self.record_cause(self.hook.cause, Body::Proposed { client, number });
+        now
+    }
+
+    /// Records the cause of the records that follow.
+    fn record_cause(&mut self, cause: Option<RecordId>, body: Body) {
+        self.node.hook.cause = Some(self.node.hook.record(cause, body));
+    }
+
+    /// Whether the node has keys, and all the claims that `list` adds hold.
+    fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<Claim>)) -> bool {
+        let Some(keys) = &self.keys else { return false };
+        self.claims.clear();
+        list(self.node.protocol(), &mut self.claims);
+        self.verified.check(&**keys, &self.claims).is_ok()
+    }
+
+    fn propose(&mut self, now: Now, mut proposals: Vec<Proposal>) {
+        if self.hook.tags {
+            proposals.iter_mut().for_each(edge::tagged::<KeyValue>);
+        }
+        self.step(now, Input::Propose(proposals));
+    }
+
+    /// The step's first answer belongs to the request. Notes tell what becomes of it later.
+    fn answer_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorAnswer> {
+        let now = self.begin(None, Body::ConditionChanged { text });
+        self.step(now, asked);
+        self.node.outbox.operator.drain(..).next()
+    }
+
+    fn step(&mut self, now: Now, input: Input<P::Message>) {
+        self.node.outbox.operator.clear();
+        self.node.step(now, input);
+        self.record_status();
+    }
+
+    fn record_status(&mut self) {
+        if let Some(status) = self.hook.watched.then(|| self.status()).filter(|status| *status != self.status) {
+            self.status = status.clone();
+            self.node.hook.follow(|| Body::Status(status));
+        }
+    }
+
+    /// The entry after which the log fits into a frame.
+    fn shown_base(&self) -> Base {
+        let (log, mut bytes) = (self.log(), 0);
+        let indexes = (log.base().index.0..=log.last_index().0).rev();
+        let too_much = indexes.filter_map(|index| log.get(LogIndex(index))).find(|entry| {
+            bytes += entry.payload.len() as u64 + ENTRY_BYTES;
+            bytes > MAX_LOG_BYTES
+        });
+        too_much.map_or(log.base(), |entry| Base { index: entry.index, term: entry.term })
+    }
+}

@@ -1,0 +1,145 @@
+//! How do effects become records?
+
+use super::{Clock, Values};
+use crate::entry::{Entry, EntryKind};
+use crate::executor::Hook;
+use crate::membership::Membership;
+use crate::protocol::{Effect, EffectOf};
+use crate::record::{Body, DropReason, Record, Recordable};
+use crate::snapshot::{Base, Snapshot};
+use crate::types::{Digest, LogIndex, Mono, NodeId, Now, RecordId, Span};
+
+/// Records carry the digest of a state up to this size, and 0 for a larger one. A digest reads the whole state.
+const MAX_DIGESTED_BYTES: usize = 4 << 20;
+
+/// The [`Hook`] of a [`Recorded`](super::Recorded) node.
+#[derive(Debug)]
+pub struct Recorder<C> {
+    /// The records that the owner has not taken yet.
+    pub records: Vec<Record>,
+    /// When the last application began and ended.
+    pub applying: (Mono, Mono),
+    /// When the last restoration began and ended, until the owner takes it.
+    pub restoring: Option<(Mono, Mono)>,
+    pub(super) node: NodeId,
+    pub(super) clock: C,
+    /// The last reading of the clock.
+    pub(super) real: Mono,
+    /// How far an operator has moved the node's own clock ahead of it.
+    pub(super) ahead: Span,
+    /// Whether it makes records. They cost more than the protocol does.
+    pub(super) watched: bool,
+    pub(super) sequence: u64,
+    /// The first record of the current step.
+    pub(super) cause: Option<RecordId>,
+    /// No client of this process waits for the entries up to this one.
+    pub(super) replayed: Base,
+    /// Whether any configuration has named an edge. From then on entries carry tags.
+    pub(super) tags: bool,
+}
+
+impl<C: Clock> Recorder<C> {
+    pub(super) fn read_clock(&mut self) -> Now {
+        let now = self.clock.now();
+        self.real = self.real.max(now.mono);
+        Now { mono: self.real + self.ahead, wall: now.wall }
+    }
+
+    pub(super) fn record(&mut self, cause: Option<RecordId>, body: Body) -> RecordId {
+        self.record_with(cause, || body)
+    }
+
+    /// Records something that the current step has caused.
+    pub(super) fn follow(&mut self, body: impl FnOnce() -> Body) -> RecordId {
+        self.record_with(self.cause, body)
+    }
+
+    /// Makes the body only if the node is watched.
+    fn record_with(&mut self, cause: Option<RecordId>, body: impl FnOnce() -> Body) -> RecordId {
+        self.sequence += 1;
+        let id = RecordId { origin: self.node, sequence: self.sequence };
+        if self.watched {
+            let (at, node, mono) = (self.clock.global(self.real), Some(self.node), self.real + self.ahead);
+            self.records.push(Record { id, cause, at, node, mono, body: body() });
+        }
+        id
+    }
+}
+
+impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
+    fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
+        match effect {
+            Effect::Send { to, message, after } => {
+                return self.follow(|| Body::Sent { to: *to, message: message.clone().into(), after: *after });
+            }
+            &Effect::Answer { client, number, ref outcome } => {
+                return self.follow(|| Body::Answered { client, number, outcome: outcome.clone() });
+            }
+            Effect::Write(write) => {
+                self.tags |= write.append.iter().any(|entry| names_edges(entry));
+                self.follow(|| Body::WriteBegan(write.recorded()));
+            }
+            Effect::Note(event) => _ = self.follow(|| Body::Noted(event.clone().into())),
+            Effect::Apply { .. } => self.applying.0 = self.clock.now().mono,
+            Effect::Snapshot { .. }
+            | Effect::Restore { .. }
+            | Effect::Project { .. }
+            | Effect::Read { .. }
+            | Effect::AnswerOperator(_)
+            | Effect::Broken(_) => {}
+        }
+        RecordId::default()
+    }
+
+    fn cause(&self) -> RecordId {
+        self.cause.unwrap_or_default()
+    }
+
+    fn on_departed(&mut self, message: RecordId) {
+        self.follow(|| Body::Departed { message, arrives: None, duplicate: false });
+    }
+
+    fn on_lost(&mut self, message: RecordId) {
+        self.follow(|| Body::Dropped { message, reason: DropReason::Loss });
+    }
+
+    fn on_applied(&mut self, through: LogIndex, machine: &Values) {
+        self.applying.1 = self.clock.now().mono;
+        self.follow(|| applied(through, machine));
+    }
+
+    fn on_halted(&mut self, fact: &str) {
+        self.follow(|| Body::Broke { fact: fact.into() });
+    }
+
+    fn needs_result(&self, _: &P, entry: &Entry) -> bool {
+        entry.index > self.replayed.index || entry.term > self.replayed.term
+    }
+
+    fn restore(&mut self, machine: &mut Values, snapshot: &Snapshot) -> Result<(), &'static str> {
+        let (began, mut restored) = (self.clock.now().mono, Values::default());
+        if restored.restore(&snapshot.data).is_err() || restored.digest() != snapshot.meta.digest {
+            return Err("a restored state has the digest of its snapshot");
+        }
+        *machine = restored;
+        self.restoring = Some((began, self.clock.now().mono));
+        self.follow(|| applied(snapshot.meta.index, machine));
+        Ok(())
+    }
+}
+
+/// The record of an applied state.
+pub(super) fn applied(through: LogIndex, machine: &Values) -> Body {
+    let mut bytes = 0;
+    let is_small = machine.machine().iter().all(|(key, value)| {
+        bytes += key.len() + value.len() + 64;
+        bytes <= MAX_DIGESTED_BYTES
+    });
+    Body::AppliedThrough { through, state: if is_small { machine.digest() } else { Digest(0) } }
+}
+
+/// Whether an entry is a configuration with edges.
+pub(super) fn names_edges(entry: &Entry) -> bool {
+    entry.kind == EntryKind::Configuration
+        && Membership::decode(&entry.payload).is_some_and(|members| !members.edges.is_empty())
+}

@@ -1,0 +1,90 @@
+//! What a federation's node reports about itself, for metrics and health checks. No logic reads it.
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::types::{Span, Wall};
+use quorumscope_federation::cluster::{Choice, Decision, Role};
+use quorumscope_federation::detector::Phi;
+
+use super::{CLUSTER, EventLoop, GROUPS, Replica};
+use crate::node::observed::Reading;
+use crate::os::clock::unix_now_us;
+
+/// A node at one moment.
+pub(crate) struct Figures {
+    /// None on a node without a vote.
+    pub(crate) readings: Vec<Reading>,
+    pub(crate) voters: Membership,
+    /// The rest of its lease.
+    pub(crate) lease: Span,
+    /// The highest suspicion against a node that it watches.
+    pub(crate) phi: Phi,
+    /// The copies of agents in its memory.
+    pub(crate) copies: usize,
+    /// The calls of its clients that wait for a host.
+    pub(crate) calls: usize,
+    /// `None` on a node without a vote.
+    pub(crate) decided: Option<Decided>,
+}
+
+/// Counts of the cluster group's decisions since this process began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Decided {
+    /// A start applies older entries again. Counting them would look like a burst of failures.
+    since: Wall,
+    pub(crate) suspected: u64,
+    pub(crate) refuted: u64,
+    pub(crate) confirmed: u64,
+    pub(crate) moves_begun: u64,
+    pub(crate) moves_done: u64,
+    pub(crate) moves_aborted: u64,
+}
+
+impl Default for Decided {
+    fn default() -> Self {
+        let since = Wall(unix_now_us());
+        Self { since, suspected: 0, refuted: 0, confirmed: 0, moves_begun: 0, moves_done: 0, moves_aborted: 0 }
+    }
+}
+
+impl Decided {
+    pub(super) fn count(&mut self, entry: &Entry, decisions: &[Decision]) {
+        if entry.log_time < self.since {
+            return;
+        }
+        for decision in decisions {
+            match decision {
+                Decision::Suspected(_) => self.suspected += 1,
+                Decision::Refuted(_) => self.refuted += 1,
+                Decision::Confirmed(_) => self.confirmed += 1,
+                Decision::Placed { role: Role::Target, .. } => self.moves_begun += 1,
+                // The target also takes over if the source dies.
+                Decision::Resumed(..) | Decision::Placed { choice: Choice::Promoted(Role::Target), .. } => {
+                    self.moves_done += 1
+                }
+                Decision::Aborted(..) => self.moves_aborted += 1,
+                _ => {}
+            }
+        }
+    }
+}
+
+impl EventLoop {
+    pub(crate) fn figures(&self) -> Figures {
+        let now = self.clock.now().mono;
+        let decided = self.groups.get(CLUSTER).filter(|_| self.votes()).and_then(|group| match group.machine() {
+            Replica::Cluster(_, reasons) => Some(reasons.1),
+            _ => None,
+        });
+        let groups = GROUPS.iter().filter(|_| self.votes());
+        Figures {
+            readings: groups.filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect(),
+            voters: Membership::of(self.voters.clone()),
+            lease: self.node.lease_end().max(now) - now,
+            phi: self.node.detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
+            copies: self.node.copies().count(),
+            calls: self.calls.len(),
+            decided,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! What does a node need to join?
+//!
+//! An invitation is a signed token with its secret, as one line of text. The joining node turns it into an application,
+//! which proves the secret and does not hold it.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
+use quorumscope_core::types::{Span, Wall};
+use quorumscope_federation::join::{Application, Grant, Permissions, Token};
+use quorumscope_federation::types::{decode, encode};
+
+use crate::os::clock::unix_now_us;
+use crate::os::entropy::NoEntropy;
+use crate::setup::config::{Capacity, Member, NodeConfig, applicant};
+use crate::setup::keys::SecretKey;
+
+/// It admits one node. Its text is a secret.
+#[derive(Clone)]
+pub struct Invitation(Token, [u8; 32]);
+
+/// A text that is no invitation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is not an invitation; copy the whole line that `quorumscope federation invite` prints")]
+pub struct NotAnInvitation;
+
+impl Invitation {
+    /// Signs an invitation to the federation `cluster` with this node's key.
+    pub(crate) fn issue(
+        config: &NodeConfig,
+        cluster: Hash256,
+        lasts: Duration,
+        permissions: Permissions,
+    ) -> Result<Self, NoEntropy> {
+        let (issuer, secret) = (config.node.id, SecretKey::generate()?.bytes());
+        let expires = Wall(unix_now_us()) + Span(lasts.as_micros().try_into().unwrap_or(u64::MAX));
+        let signer = Ed25519Signer::new(Identity::Node(issuer), config.secret());
+        Ok(Self(Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret), secret))
+    }
+
+    /// The application of a node, as `POST /federation/join` takes it.
+    #[must_use]
+    pub fn application(&self, member: &Member, capacity: Capacity, permissions: Permissions) -> String {
+        BASE64.encode(encode(&self.0.redeem(self.1, applicant(member, capacity, permissions))))
+    }
+}
+
+pub(crate) fn read_application(text: &str) -> Option<Application> {
+    decode(&BASE64.decode(text).ok()?)
+}
+
+impl fmt::Display for Invitation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&BASE64.encode(encode(&(self.0, self.1))))
+    }
+}
+
+impl FromStr for Invitation {
+    type Err = NotAnInvitation;
+
+    fn from_str(text: &str) -> Result<Self, NotAnInvitation> {
+        let (token, secret) =
+            BASE64.decode(text.trim()).ok().and_then(|bytes| decode(&bytes)).ok_or(NotAnInvitation)?;
+        Ok(Self(token, secret))
+    }
+}

@@ -1,0 +1,122 @@
+//! A node of a federation.
+//!
+//! Every node runs the crate `federation`'s host and failure detector. A voter also is a member of three Raft groups:
+//! the cluster group, the data group, and the group that stores programs. `docs/agents.md` explains it to operators.
+//!
+//! - `event_loop` is the event loop, and decides whose packets count.
+//! - `voters` follows the changes of the voters.
+//! - `calls` carries a client's request to the agent's host and back.
+//! - `replica` has the state machines, and `programs` brings programs to the hosts.
+//! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
+//! - `regions` decides what passes between a region and the global level.
+
+mod calls;
+mod event_loop;
+mod figures;
+mod invitation;
+mod programs;
+mod regions;
+mod replica;
+#[cfg(test)]
+mod tests;
+mod voters;
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_federation::cluster::ClusterGroup;
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::join::Genesis;
+use quorumscope_federation::node::{Config, Node};
+use quorumscope_federation::rules::Rules;
+use tokio::task::JoinSet;
+
+use crate::groups::{self, GroupId, Groups, Launched};
+use crate::net::peers::Peers;
+use crate::node::{DaemonError, settings};
+use crate::os::clock::Clock;
+use crate::os::entropy::random_seed;
+use crate::setup::config::{NodeConfig, Role};
+use crate::storage::disk::{DiskSettings, DiskStore};
+use crate::storage::store::{Store as _, StoreError};
+pub(crate) use calls::Answered;
+pub(crate) use event_loop::{EventLoop, Handle};
+pub(crate) use figures::{Decided, Figures};
+pub(crate) use invitation::read_application;
+pub use invitation::{Invitation, NotAnInvitation};
+pub use programs::program_name;
+use programs::{Installed, Programs};
+pub(crate) use programs::{MAX_PROGRAM_BYTES, MAX_STORED_BYTES};
+use replica::{Reasons, Replica};
+
+pub(crate) const CLUSTER: GroupId = GroupId(0);
+pub(crate) const DATA: GroupId = GroupId(1);
+pub(crate) const PROGRAMS: GroupId = GroupId(2);
+
+/// Each group with its name, which is also its folder.
+pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "data"), (PROGRAMS, "programs")];
+
+/// Formats the data folder of a node that has never run.
+pub(crate) fn init(config: &NodeConfig) -> Result<(), DaemonError> {
+    let (genesis, voters) = (genesis(config)?.id(), config.cluster.with_role(Role::Voter));
+    let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, Membership::of(voters));
+    let format = |(_, name): &(GroupId, &str)| DiskStore::init(&disk(config, name, genesis), &image);
+    Ok(GROUPS.iter().try_for_each(format)?)
+}
+
+/// Starts a node from its formatted data folder.
+pub(crate) async fn start(config: &NodeConfig) -> Result<Launched<Handle>, DaemonError> {
+    let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
+    let open = |name: &str| -> Result<_, StoreError> {
+        let mut store = DiskStore::<HardState>::new(disk(config, name, genesis.id()));
+        store.open().map(|image| (store, image))
+    };
+    let (store, image) = open(GROUPS[0].1)?;
+    let (disk, (listener, api)) = (store.id(), settings::listen(config)?);
+    let mut groups = Groups::new(id, Peers::start(config, image.incarnation).await?);
+    let (rules, raft) = (Rules::default(), settings::raft(config)?);
+    let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
+    let cluster = Box::new(regions::on_its_level(cluster, config).explaining());
+    groups.add(CLUSTER, &raft, (store, &image), Replica::Cluster(cluster, Reasons::default()), random_seed()?)?;
+    let others = [Replica::Data(DataGroup::new(rules)), Replica::Programs(Programs::default())];
+    for ((group, name), blank) in GROUPS.into_iter().skip(1).zip(others) {
+        let (store, image) = open(name)?;
+        groups.add(group, &raft, (store, &image), blank, random_seed()?)?;
+    }
+    let (clock, installed) = (Clock::since_epoch(0), Arc::new(Installed::new()));
+    let host = Config {
+        id,
+        cluster_voters: voters.clone(),
+        data_voters: voters.clone(),
+        application: None,
+        timing: genesis.timing(),
+        rules,
+        runtime: installed.clone(),
+    };
+    let node = regions::connect(Node::start(host, image.incarnation, clock.now().mono).on_disk(disk), config);
+    let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), image.incarnation.0);
+    tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
+
+    let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
+    let (handle, event_loop) =
+        EventLoop::start(id, voters, clock, node, groups, installed, regions::Border::new(config));
+    tasks.spawn(event_loop);
+    Ok(Launched { handle, tasks, listener, peers })
+}
+
+pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, DaemonError> {
+    config
+        .cluster
+        .genesis()
+        .ok_or_else(|| DaemonError::input("this cluster runs no agents; generate one with --federation"))
+}
+
+/// The store names its genesis. With edited founders a replica would compute other placements than its peers.
+fn disk(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
+    let mut settings = groups::disk_settings(config, name);
+    settings.identity.protocol = format!("federation {genesis} {name}");
+    settings
+}

@@ -1,0 +1,285 @@
+//! Whose packets count? One real voter gets each kind of packet from each kind of sender.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::raft::{self, AppendEntries};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_federation::cluster::{Command, View, Vote, Voters};
+use quorumscope_federation::detector::Probe;
+use quorumscope_federation::node::{Ask, Effect, Group, Message, Reply, Request};
+use quorumscope_federation::types::{AgentId, Seq, decode, encode};
+
+use super::event_loop::Packet;
+use super::*;
+use crate::DiskFaults;
+use crate::setup::config::Capacity;
+use crate::setup::keys::{self, Plan};
+
+const VOTER: NodeId = NodeId(1);
+const MEMBER: NodeId = NodeId(2);
+const BANNED: NodeId = NodeId(3);
+const LEFT: NodeId = NodeId(4);
+const STRANGER: NodeId = NodeId(9);
+
+/// The voter comes last, because its packets change the node.
+const SENDERS: [NodeId; 5] = [STRANGER, LEFT, BANNED, MEMBER, VOTER];
+const MEMBERS: [bool; 5] = [false, false, false, true, true];
+const VOTERS: [bool; 5] = [false, false, false, false, true];
+
+const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
+
+/// Only one node runs.
+struct Site {
+    server: Launched<Handle>,
+    configs: Vec<NodeConfig>,
+    listeners: Vec<TcpListener>,
+    _dir: tempfile::TempDir,
+}
+
+impl Site {
+    async fn start() -> Self {
+        let site = Self::of(VOTER).await;
+        site.until(|event_loop| is_leased(event_loop).then_some(())).await;
+        site.commit(CLUSTER, encode(&Command::Quarantine(BANNED))).await;
+        site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+        site
+    }
+
+    async fn of(node: NodeId) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let load = |file| {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
+                member.peer = listener.local_addr().unwrap().to_string();
+            }
+            config.node.listen_api.set_port(0);
+            config.node.listen_peer.set_port(0);
+            config.node.segment_bytes = Some(64 << 10);
+            config
+        };
+        let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
+        let plan = Plan { nodes: 1, observers: 3, agents, ..Plan::default() };
+        let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
+        let config = configs[node.0 as usize - 1].clone();
+        init(&config).unwrap();
+        Self { server: start(&config).await.unwrap(), configs, listeners, _dir: dir }
+    }
+
+    /// Sends packets over a real link from `from` to `to`, until they have arrived.
+    async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
+        let place = from.0 as usize - 1;
+        let listener = self.listeners[place].try_clone().unwrap();
+        let (peers, mut inbox) = Peers::on(listener, &self.configs[place], Incarnation(1));
+        let is_ack =
+            |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
+        let exchange = async {
+            // The answer to the last packet shows that all have arrived.
+            while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
+                for packet in packets.iter().cloned().chain([encode(&(0_u8, PING))]) {
+                    peers.send(to, packet);
+                }
+                pause().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node answers a member");
+    }
+
+    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut EventLoop) -> T + Send + 'static) -> T {
+        self.server.handle.with(work).await.expect("the node runs, and no assertion fails in its loop")
+    }
+
+    async fn until<T: Send + 'static>(&self, found: fn(&mut EventLoop) -> Option<T>) -> T {
+        for _ in 0..6_000 {
+            match self.with(found).await {
+                Some(value) => return value,
+                None => pause().await,
+            }
+        }
+        panic!("the condition does not come true");
+    }
+
+    async fn commit(&self, group: GroupId, command: Bytes) {
+        loop {
+            let command = command.clone();
+            match self.with(move |event_loop| event_loop.ask(group, Some(command))).await.await.unwrap() {
+                Outcome::Applied { .. } => return,
+                _ => pause().await,
+            }
+        }
+    }
+}
+
+async fn pause() {
+    tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+/// A packet's first byte is 0 for the host and 1 for a group.
+fn heartbeat() -> Bytes {
+    let heartbeat = raft::Message::AppendEntries(AppendEntries {
+        term: Term(1_000),
+        prev_log_index: LogIndex::ZERO,
+        prev_log_term: Term(0),
+        entries: Default::default(),
+        leader_commit: LogIndex::ZERO,
+        round: 0,
+    });
+    encode(&(1_u8, DATA, heartbeat))
+}
+
+fn is_leased(event_loop: &EventLoop) -> bool {
+    event_loop.clock.now().mono < event_loop.node.lease_end()
+}
+
+/// Whether the host does anything about a packet. The loop carries that out afterwards.
+pub(super) fn reacts(event_loop: &mut EventLoop, from: NodeId, packet: Packet) -> bool {
+    let before = event_loop.effects.len();
+    event_loop.on_packet(from, packet);
+    event_loop.effects.len() > before
+}
+
+pub(super) fn request() -> Request {
+    let (client, number) = (ClientId(7), RequestNumber(1));
+    Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
+}
+
+/// Whether the node believes that the member takes the place of the voter.
+fn announces(event_loop: &mut EventLoop, from: NodeId) -> bool {
+    let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
+    event_loop.on_packet(from, Packet::Node(Message::Voters(voters)));
+    event_loop.node.voters().index == LogIndex(1_000)
+}
+
+#[tokio::test]
+async fn a_leader_reads_the_log_before_it_follows_an_announcement() {
+    let site = Site::start().await;
+    site.until(|event_loop| announces(event_loop, VOTER).then_some(())).await;
+    site.until(|event_loop| (event_loop.node.voters().index < LogIndex(1_000)).then_some(())).await;
+    let members = site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().membership().clone()).await;
+    assert_eq!(members, Membership::of(vec![VOTER]));
+}
+
+#[tokio::test]
+async fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
+    let check = |event_loop: &mut EventLoop| {
+        assert_eq!(
+            SENDERS.map(|from| reacts(event_loop, from, Packet::Node(Message::Probe(Probe::PingFor(MEMBER))))),
+            MEMBERS
+        );
+        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Call(request()))), VOTERS);
+        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Relayed(MEMBER, request()))), VOTERS);
+        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Node(Message::Request(request())))), [false; 5]);
+        let ends_call = |from| {
+            let mut answer = event_loop.call(request(), false);
+            event_loop.on_packet(from, Packet::Reply(request().client, request().number, Reply::TooLarge));
+            answer.try_recv().is_ok()
+        };
+        assert_eq!(SENDERS.map(ends_call), MEMBERS);
+        // A voter in quarantine keeps its vote for a moment.
+        event_loop.voters.push(BANNED);
+        assert!(!reacts(event_loop, BANNED, Packet::Call(request())));
+    };
+    Site::start().await.with(check).await;
+}
+
+#[tokio::test]
+async fn only_voters_send_hints_and_answers_and_name_the_voters() {
+    let check = |event_loop: &mut EventLoop| {
+        // A hint makes the host read its view, unless such a read is open.
+        let hint = |event_loop: &mut EventLoop, from| reacts(event_loop, from, Packet::Node(Message::Hint));
+        let hinted = SENDERS.map(|from| hint(event_loop, from));
+        let Some(&Effect::Ask(_, Ask { start, number, .. })) = event_loop.effects.last() else { return None };
+        assert_eq!(hinted, VOTERS);
+        let ends_read = |from| {
+            let outcome = Outcome::Applied { index: LogIndex(1), result: encode(&None::<View>) };
+            reacts(event_loop, from, Packet::Node(Message::Told { start: start.0, number, outcome }))
+                || hint(event_loop, VOTER)
+        };
+        assert_eq!(SENDERS.map(ends_read), VOTERS);
+        // The voter leads, so it does not believe a node that it takes for another voter either.
+        (event_loop.leader(CLUSTER) == Some(VOTER)).then(|| {
+            event_loop.voters.push(MEMBER);
+            assert_eq!(SENDERS.map(|from| announces(event_loop, from)), VOTERS);
+        })
+    };
+    Site::start().await.until(check).await;
+}
+
+#[tokio::test]
+async fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for() {
+    let site = Site::start().await;
+    site.commit(PROGRAMS, Bytes::from_static(b"stored")).await;
+    let check = |event_loop: &mut EventLoop| {
+        // No peer has a link, so each answer counts as a failure.
+        let failures = |event_loop: &EventLoop| {
+            event_loop.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>()
+        };
+        let is_served = |from| {
+            let before = failures(event_loop);
+            event_loop.on_packet(from, Packet::Fetch(program_name(b"stored")));
+            failures(event_loop) > before
+        };
+        assert_eq!([LEFT, BANNED, MEMBER].map(is_served), [false, false, true]);
+
+        let (program, name) = (Bytes::from_static(b"(module)"), program_name(b"(module)"));
+        event_loop.on_packet(VOTER, Packet::Program(program.clone()));
+        event_loop.fetch(&name);
+        assert!(event_loop.fetching.contains_key(&name), "it took a program before it asked for it");
+        let is_taken = |from| {
+            event_loop.on_packet(from, Packet::Program(program.clone()));
+            !event_loop.fetching.contains_key(&name)
+        };
+        assert_eq!(SENDERS.map(is_taken), VOTERS);
+    };
+    site.with(check).await;
+}
+
+#[tokio::test]
+async fn a_member_neither_gives_an_operators_command_nor_leads_a_group() {
+    let site = Site::start().await;
+    let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
+    let ask = Packet::Ask(Ask { group: Group::Cluster, start, number, read: false, bytes });
+    site.send(MEMBER, VOTER, &[heartbeat(), encode(&(0_u8, ask))]).await;
+    site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
+    let check = |event_loop: &mut EventLoop| {
+        assert!(event_loop.groups.get(DATA).unwrap().raft().current_term() < Term(1_000));
+        assert!(!event_loop.cluster().unwrap().roster.members()[&MEMBER].quarantined);
+    };
+    site.with(check).await;
+}
+
+#[tokio::test]
+async fn an_empty_replica_follows_no_leader_before_the_log_has_accepted_its_node() {
+    let site = Site::of(MEMBER).await;
+    site.send(VOTER, MEMBER, &[heartbeat()]).await;
+    assert_eq!(site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().current_term()).await, Term(0));
+}
+
+/// The cluster group's own disk works, so it would go on granting leases.
+#[tokio::test]
+async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() {
+    let site = Site::start().await;
+    site.commit(PROGRAMS, Bytes::new()).await;
+    let disk = site.with(|event_loop| event_loop.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+    disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
+    let _write = site.with(|event_loop| event_loop.ask(PROGRAMS, Some(Bytes::new()))).await;
+    site.until(|event_loop| {
+        (event_loop.groups.disk_wait() > Duration::from_secs(1) && !is_leased(event_loop)).then_some(())
+    })
+    .await;
+    assert!(!site.with(|event_loop| reacts(event_loop, MEMBER, PING)).await);
+    disk.set_faults(DiskFaults::default());
+    site.until(|event_loop| (is_leased(event_loop) && reacts(event_loop, MEMBER, PING)).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_store_refuses_edited_founders() {
+    let site = Site::start().await;
+    let mut config = site.configs[1].clone();
+    init(&config).unwrap();
+    config.cluster.agents = Some(Capacity { cpu_milli: 2_000, memory_mib: 1_000 });
+    assert!(matches!(start(&config).await, Err(DaemonError::Store(StoreError::Foreign(_)))));
+}

@@ -1,0 +1,214 @@
+//! The event loop of a sharded node.
+//!
+//! It passes each command to the leader of its group, over the peer links if another node leads. This node's own
+//! replica answers reads. The loop sends a command once; `handle` decides whether to repeat it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
+use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
+use quorumscope_federation::shard::{Group, GroupId, Map, MoveId};
+use quorumscope_federation::types::decode;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+
+use super::handle::{Handle, Status};
+use super::{groups_of, number};
+use crate::groups::{self, Event, Groups};
+use crate::os::clock::Clock;
+
+/// Requests that wait for the loop. Further callers wait for room.
+const CONTROL_QUEUE: usize = 4_096;
+
+/// How often the loop looks for requests that nobody will answer.
+const SWEEP: Span = Span::from_millis(50);
+
+/// What a group does with a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Kind {
+    Read,
+    Command,
+    /// A command that a leader with a nearly full disk refuses.
+    Set,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Told {
+    Outcome(Outcome),
+    DiskFull,
+}
+
+#[derive(Debug)]
+pub(super) enum Control {
+    Ask(GroupId, Kind, Bytes, oneshot::Sender<Told>),
+    Status(oneshot::Sender<Vec<Status>>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Packet {
+    Ask(groups::GroupId, RequestNumber, Kind, Bytes),
+    Told(RequestNumber, Told),
+}
+
+struct Waiting {
+    group: groups::GroupId,
+    leader: NodeId,
+    caller: oneshot::Sender<Told>,
+}
+
+pub(super) struct EventLoop {
+    node: NodeId,
+    members: Vec<NodeId>,
+    shards: u16,
+    groups: Groups<Group>,
+    handle: Handle,
+    /// The applied index of the global group, and its map.
+    map: watch::Sender<(LogIndex, Map)>,
+    /// It begins at a random number, so that an answer to an earlier process matches no request of this one.
+    asked: RequestNumber,
+    /// Each entry has a caller that waits, or goes at the next sweep.
+    waiting: BTreeMap<RequestNumber, Waiting>,
+    movers: BTreeMap<MoveId, JoinHandle<()>>,
+}
+
+impl EventLoop {
+    /// The future is the loop. It returns why it ended.
+    pub(super) fn start(
+        node: NodeId,
+        members: Vec<NodeId>,
+        shards: u16,
+        groups: Groups<Group>,
+        seed: u64,
+    ) -> (Handle, impl Future<Output = String>) {
+        let (control, controls) = mpsc::channel(CONTROL_QUEUE);
+        let (map, seen) = watch::channel((LogIndex::ZERO, Map::new(shards)));
+        let (handle, asked) = (Handle { control, map: seen }, RequestNumber(seed >> 12));
+        let (waiting, movers) = (BTreeMap::new(), BTreeMap::new());
+        let event_loop = Self { node, members, shards, groups, handle: handle.clone(), map, asked, waiting, movers };
+        (handle, event_loop.run(controls))
+    }
+
+    async fn run(mut self, mut controls: mpsc::Receiver<Control>) -> String {
+        let (clock, mut sweep, mut events) = (Clock::since_epoch(0), Mono(0), Vec::new());
+        loop {
+            tokio::select! {
+                () = self.groups.wait(None) => {}
+                Some(control) = controls.recv() => self.on_control(control),
+            }
+            for control in std::iter::from_fn(|| controls.try_recv().ok()).take(CONTROL_QUEUE) {
+                self.on_control(control);
+            }
+            self.groups.turn(&mut events);
+            if events.contains(&Event::Applied(number(GroupId::Global))) {
+                self.publish_map();
+                self.start_movers();
+            }
+            for event in events.drain(..) {
+                match event {
+                    Event::Message(from, bytes) if self.members.contains(&from) => self.on_packet(from, &bytes),
+                    Event::Answer(_, client, number, outcome) => {
+                        self.tell(NodeId(client.0 as u32), number, Told::Outcome(outcome));
+                    }
+                    Event::Broken(group, fact) => return format!("group {}: {fact}", group.0),
+                    Event::Message(..) | Event::Operator(..) | Event::Applied(_) => {}
+                }
+            }
+            if clock.now().mono >= sweep {
+                sweep = clock.now().mono + SWEEP;
+                self.sweep();
+                self.start_movers();
+            }
+        }
+    }
+
+    fn leader(&self, group: groups::GroupId) -> Option<NodeId> {
+        self.groups.get(group)?.raft().leader()
+    }
+
+    fn on_control(&mut self, control: Control) {
+        let (group, kind, bytes, caller) = match control {
+            Control::Ask(group, kind, bytes, caller) => (number(group), kind, bytes, caller),
+            Control::Status(caller) => return drop(caller.send(self.status())),
+        };
+        self.asked.0 += 1;
+        let (number, refusal) = (self.asked, Told::Outcome(Outcome::NotLeader { leader: None }));
+        let Some(leader) = self.leader(group) else { return drop(caller.send(refusal)) };
+        self.waiting.insert(number, Waiting { group, leader, caller });
+        if leader == self.node || kind == Kind::Read {
+            self.submit(self.node, group, number, kind, bytes);
+        } else if !self.groups.send(leader, &Packet::Ask(group, number, kind, bytes)) {
+            self.tell(self.node, number, refusal);
+        }
+    }
+
+    fn on_packet(&mut self, from: NodeId, bytes: &[u8]) {
+        match decode(bytes) {
+            Some(Packet::Ask(group, number, kind, bytes)) => self.submit(from, group, number, kind, bytes),
+            Some(Packet::Told(number, told)) => self.tell(self.node, number, told),
+            None => {}
+        }
+    }
+
+    /// Raft's client is the asking node, so that the answer finds its way back.
+    fn submit(&mut self, from: NodeId, group: groups::GroupId, number: RequestNumber, kind: Kind, bytes: Bytes) {
+        let client = ClientId(from.0.into());
+        let input = match kind {
+            Kind::Set if self.groups.get(group).is_some_and(|group| !group.disk().has_room()) => {
+                return self.tell(from, number, Told::DiskFull);
+            }
+            Kind::Set | Kind::Command => Input::Propose(vec![Proposal::new(client, number, bytes)]),
+            Kind::Read => Input::Read(vec![ReadRequest::linearizable(client, number, bytes)]),
+        };
+        self.groups.submit(group, input);
+    }
+
+    fn tell(&mut self, node: NodeId, number: RequestNumber, told: Told) {
+        if node != self.node {
+            self.groups.send(node, &Packet::Told(number, told));
+        } else if let Some(waiting) = self.waiting.remove(&number) {
+            // The caller may have given up.
+            drop(waiting.caller.send(told));
+        }
+    }
+
+    /// A former leader may be dead, so its requests end with an unknown outcome.
+    fn sweep(&mut self) {
+        let mut waiting = std::mem::take(&mut self.waiting);
+        let is_lost = |it: &Waiting| it.caller.is_closed() || self.leader(it.group) != Some(it.leader);
+        for (_, lost) in waiting.extract_if(.., |_, it| is_lost(it)) {
+            drop(lost.caller.send(Told::Outcome(Outcome::Unknown)));
+        }
+        self.waiting = waiting;
+    }
+
+    fn publish_map(&self) {
+        let Some(global) = self.groups.get(number(GroupId::Global)) else { return };
+        self.map.send_modify(|(applied, map)| {
+            *applied = global.applied();
+            if let Some(new) = global.machine().map().filter(|new| *new != map) {
+                *map = new.clone();
+            }
+        });
+    }
+
+    /// A mover goes on after this node has lost the lead. It ends with its move, or with the loop.
+    fn start_movers(&mut self) {
+        self.movers.retain(|_, mover| !mover.is_finished());
+        if self.leader(number(GroupId::Global)) == Some(self.node) {
+            for order in self.map.borrow().1.moves() {
+                self.movers.entry(order.id).or_insert_with(|| tokio::spawn(self.handle.clone().drive(*order)));
+            }
+        }
+    }
+
+    fn status(&self) -> Vec<Status> {
+        let of = |id: GroupId| {
+            let usage = self.groups.get(number(id))?.machine().usage();
+            Some(Status { id, usage, reading: self.groups.read(number(id), id.to_string())? })
+        };
+        groups_of(self.node, self.shards).filter_map(of).collect()
+    }
+}

@@ -1,0 +1,100 @@
+//! A node of a sharded cluster.
+//!
+//! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
+//! state machines are those of `quorumscope_federation::shard`. `docs/shards.md` explains it to operators.
+//!
+//! `event_loop` is the event loop, and `handle` asks it. Left out: changing the members or the number of groups, and backups.
+
+mod event_loop;
+mod handle;
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::{self, HardState};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::shard::{Group, GroupId, Settings};
+use tokio::task::JoinSet;
+
+use crate::groups::{self, Groups, Launched};
+use crate::net::peers::Peers;
+use crate::node::{DaemonError, settings};
+use crate::os::entropy::random_seed;
+use crate::setup::config::{NodeConfig, Role};
+use crate::storage::disk::{DiskSettings, DiskStore};
+use crate::storage::store::{Store as _, StoreError};
+use event_loop::EventLoop;
+pub(crate) use handle::{Failed, Handle, Status};
+
+/// Each of up to 66 stores keeps a spare segment and a reserve.
+const SEGMENT_BYTES: u64 = 4 << 20;
+
+/// Formats the data folder of a node that has never run.
+pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> {
+    for id in groups_of(config.node.id, shards) {
+        let members = Membership::of(voters(config, id));
+        let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, members);
+        DiskStore::init(&disk(config, id, shards), &image)?;
+    }
+    Ok(())
+}
+
+/// Starts a node from its formatted data folder.
+pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<Handle>, DaemonError> {
+    let node = config.node.id;
+    let open = |id| {
+        let mut store = DiskStore::<HardState>::new(disk(config, id, shards));
+        store.open().map(|image| (id, store, image))
+    };
+    let stores = groups_of(node, shards).map(open).collect::<Result<Vec<_>, StoreError>>()?;
+    let incarnation = stores.first().map(|(.., image)| image.incarnation).unwrap_or_default();
+    let (listener, api) = settings::listen(config)?;
+    let mut groups = Groups::new(node, Peers::start(config, incarnation).await?);
+    let members = voters(config, GroupId::Global);
+    groups.admit_only(members.clone());
+    for (id, store, image) in stores {
+        let blank = Group::new(id, Settings::new(shards));
+        groups.add(number(id), &raft(config, id, shards)?, (store, &image), blank, random_seed()?)?;
+    }
+    let cluster = format!("{:016x}", config.cluster.id);
+    tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
+
+    let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
+    let (handle, event_loop) = EventLoop::start(node, members, shards, groups, random_seed()?);
+    tasks.spawn(event_loop);
+    Ok(Launched { handle, tasks, listener, peers })
+}
+
+/// The groups of a node. The global group comes first.
+fn groups_of(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
+    [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard)).chain([GroupId::Local(node)])
+}
+
+/// A group's number on the links. A local group never uses them, so all local groups share one.
+fn number(id: GroupId) -> groups::GroupId {
+    groups::GroupId(match id {
+        GroupId::Global => 0,
+        GroupId::Shard(number) => number.into(),
+        GroupId::Local(_) => u32::MAX,
+    })
+}
+
+fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
+    if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
+}
+
+/// The groups share the snapshot thresholds, so that all logs together take the memory of one.
+fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, DaemonError> {
+    let (mut raft, voters) = (settings::raft(config)?, voters(config, id));
+    raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
+    raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
+    raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);
+    Ok(raft::Config { leader_zones: vec![id.preferred_leader(&voters).into_iter().collect()], voters, ..raft })
+}
+
+/// The store names the number of shards. With another number a replica would begin with other slots than its peers.
+fn disk(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
+    let mut settings = groups::disk_settings(config, &id.to_string());
+    settings.identity.protocol = format!("{id} with {shards} shards");
+    settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
+    settings
+}

@@ -1,0 +1,4 @@
+//! A node's connections: [`peers`] to the other nodes, and `link` to the relay.
+
+pub(crate) mod link;
+pub mod peers;

@@ -1,0 +1,215 @@
+//! How does a connection become a link? TCP, TLS, the WebSocket upgrade, hellos, verdicts.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::NodeId;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::rustls::{self, ConnectionCommon};
+use tokio_tungstenite::tungstenite::{self, Message};
+use tokio_tungstenite::{accept_async_with_config, client_async_with_config};
+
+use super::Shared;
+use super::hello::{EXPORTER_LABEL, Hello, Refusal, Session};
+use super::link::{self, Link, Socket};
+use crate::setup::tls::{self, ServerName, TlsAcceptor, TlsConnector};
+
+/// Inbound handshakes at one time. One more ends the oldest, so silent connections cannot lock a peer out.
+pub(super) const MAX_HANDSHAKES: usize = 64;
+
+/// From an open TCP connection to both verdicts.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For the name lookup and TCP. A new attempt is sooner than the kernel's later retries.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pause between dials doubles from the first to the longest. Each is drawn from its upper half.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+
+/// Why a handshake ended without a link.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The connection broke. That is common, and the next dial may succeed.
+    Lost,
+    /// One end refused. The node is named if it proved its identity.
+    Refused(Option<NodeId>, String),
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()).map_or(Self::Lost, Self::tls)
+    }
+}
+
+impl From<tungstenite::Error> for Failure {
+    fn from(error: tungstenite::Error) -> Self {
+        if let tungstenite::Error::Io(error) = error { error.into() } else { Self::Lost }
+    }
+}
+
+impl Failure {
+    fn tls(error: &rustls::Error) -> Self {
+        let fix = "check the peer address, and that both ends have certificates from this cluster's ca.crt";
+        Self::Refused(None, format!("TLS failed ({error}); {fix}"))
+    }
+}
+
+pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
+    let (mut handshakes, mut links) = (JoinSet::new(), JoinSet::new());
+    let mut oldest_first = VecDeque::<AbortHandle>::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = links.join_next() => {}
+            Some(done) = handshakes.join_next() => {
+                if let Ok(Some((socket, hello))) = done {
+                    links.spawn(serve(Arc::clone(&shared), socket, hello, false));
+                }
+            }
+            accepted = listener.accept() => {
+                // The process has no descriptor left, or the client has gone.
+                let Ok((stream, address)) = accepted else {
+                    sleep(FIRST_PAUSE).await;
+                    continue;
+                };
+                oldest_first.retain(|task| !task.is_finished());
+                if oldest_first.len() >= MAX_HANDSHAKES {
+                    oldest_first.pop_front().inspect(AbortHandle::abort);
+                }
+                let shared = Arc::clone(&shared);
+                oldest_first.push_back(handshakes.spawn(async move {
+                    handshake(&shared, answer(&shared.acceptor, stream), None, &address.to_string()).await
+                }));
+                // An aborted task closes its socket only when it runs.
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+}
+
+pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
+    let redial = shared.table().redial(node);
+    let name = tls::node_name(node, shared.hello.cluster);
+    let mut pause = FIRST_PAUSE;
+    loop {
+        let attempt = async {
+            let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
+            handshake(&shared, call(&shared.connector, stream, &name), Some(node), &address).await
+        };
+        // An attempt may wait long for a host that was down. The link that the peer dials serves meanwhile.
+        if let Some((socket, hello)) = attempt.await {
+            let opened = Instant::now();
+            serve(Arc::clone(&shared), socket, hello, true).await;
+            if opened.elapsed() > LONGEST_PAUSE {
+                pause = FIRST_PAUSE;
+            }
+        }
+        let thousandths = 500 + crate::os::entropy::random_seed().map_or(0, |seed| (seed % 500) as u32);
+        let _ = timeout(pause * thousandths / 1000, redial.notified()).await;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+    }
+}
+
+pub(super) async fn call(
+    connector: &TlsConnector,
+    stream: TcpStream,
+    name: &str,
+) -> Result<(Socket, Session), Failure> {
+    let server = ServerName::try_from(name.to_owned()).map_err(|_| Failure::Lost)?;
+    let stream = connector.connect(server, link::transport(stream)?).await?;
+    let session = session(stream.get_ref().1)?;
+    let (socket, _) = client_async_with_config(format!("wss://{name}/"), stream.into(), Some(link::settings())).await?;
+    Ok((socket, session))
+}
+
+async fn answer(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Socket, Session), Failure> {
+    let stream = acceptor.accept(link::transport(stream)?).await?;
+    let session = session(stream.get_ref().1)?;
+    Ok((accept_async_with_config(stream.into(), Some(link::settings())).await?, session))
+}
+
+fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<Session, Failure> {
+    let nonce = tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| Failure::tls(&error))?;
+    let certificate = tls.peer_certificates().and_then(<[_]>::first).ok_or(Failure::Lost)?;
+    Ok(Session { nonce, certificate: certificate.clone().into_owned() })
+}
+
+/// Runs a whole handshake within its time, and records a refusal.
+async fn handshake(
+    shared: &Shared,
+    open: impl Future<Output = Result<(Socket, Session), Failure>>,
+    dialled: Option<NodeId>,
+    address: &str,
+) -> Option<(Socket, Hello)> {
+    let whole = async {
+        let (mut socket, session) = open.await?;
+        let hello = greet(shared, &mut socket, &session, dialled).await?;
+        Ok((socket, hello))
+    };
+    match timeout(HANDSHAKE_TIMEOUT, whole).await.ok()? {
+        Ok(greeted) => return Some(greeted),
+        Err(Failure::Refused(node, reason)) => shared.table().refused(dialled.or(node), address, reason),
+        Err(Failure::Lost) => {}
+    }
+    None
+}
+
+async fn greet(
+    shared: &Shared,
+    socket: &mut Socket,
+    session: &Session,
+    dialled: Option<NodeId>,
+) -> Result<Hello, Failure> {
+    let own = &shared.hello;
+    let theirs = exchange(socket, own.seal(shared.config.key(), &session.nonce)).await?;
+    let opened = Hello::open(&theirs, session, own.cluster);
+    let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
+    let judged = opened.and_then(|(hello, key)| judge(shared, &hello, key, dialled).map(|()| hello));
+    // Both ends read before they close. Closing with unread bytes resets the connection, and the verdict is lost.
+    let verdict = serde_json::to_vec(&judged.as_ref().err()).expect("numbers and text always serialize");
+    let answer = exchange(socket, verdict).await;
+    let hello = judged.map_err(|refusal| {
+        let other = node.or(dialled).map_or("the other end".into(), |node| node.to_string());
+        Failure::Refused(node, format!("{} refuses {other}: {refusal}", own.node))
+    })?;
+    match serde_json::from_slice::<Option<Refusal>>(&answer?).unwrap_or(Some(Refusal::Unknown)) {
+        Some(refusal) => Err(Failure::Refused(node, format!("{} refuses {}: {refusal}", hello.node, own.node))),
+        None => Ok(hello),
+    }
+}
+
+fn judge(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<NodeId>) -> Result<(), Refusal> {
+    if dialled.is_some_and(|node| node != hello.node) {
+        return Err(Refusal::OtherNode);
+    }
+    if shared.config.cluster.everyone().any(|member| member.id == hello.node && member.key != key) {
+        return Err(Refusal::OtherKey);
+    }
+    let version = shared.hello.agree(hello)?;
+    shared.table().admit(hello, version)
+}
+
+pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes, Failure> {
+    socket.send(Message::binary(own)).await?;
+    Ok(socket.next().await.ok_or(Failure::Lost)??.into_data())
+}
+
+async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
+    let far = match [shared.hello.node, hello.node].map(|node| shared.config.cluster.regions.gateway_of(node)) {
+        [Some(own), Some(theirs)] => own != theirs,
+        _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
+    };
+    let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
+    if shared.table().attach(&hello, dialled, &link) {
+        let reason = link.run(socket, hello.node, &shared.inbox).await;
+        shared.table().detach(hello.node, &link, &reason);
+    }
+}

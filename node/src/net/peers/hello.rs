@@ -1,0 +1,156 @@
+//! Do the two ends of a connection belong together?
+//!
+//! Each end sends a hello: a signature, then JSON, so that versions can add fields. Each then answers with a verdict:
+//! `null`, or a [`Refusal`]. The link opens when both verdicts are `null`.
+//!
+//! The signature covers the sender's key and a value exported from the TLS session (RFC 8446 §7.5). That value is the
+//! nonce: both ends contribute to it, so a hello holds on one connection only.
+
+use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
+use quorumscope_core::types::{Incarnation, NodeId};
+use quorumscope_core::wire;
+use serde::{Deserialize, Serialize};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+
+use crate::os::entropy::NoEntropy;
+use crate::setup::config::{self, NodeConfig, Role};
+use crate::setup::secret::{self, SecretKey};
+use crate::setup::tls;
+
+/// The same key signs TLS handshakes and protocol statements. Neither begins with these bytes.
+const DOMAIN: &[u8] = b"quorumscope hello\0";
+
+/// The label of the exported value (RFC 5705 §4).
+pub(super) const EXPORTER_LABEL: &[u8] = b"EXPERIMENTAL quorumscope hello";
+
+const MAX_HELLO_BYTES: usize = 4096;
+
+/// What a node says about itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Hello {
+    pub node: NodeId,
+    pub cluster: u64,
+    /// A digest of the settings that must agree.
+    pub configuration: Hash256,
+    /// The oldest and the newest wire version that the node speaks.
+    pub versions: (u8, u8),
+    pub incarnation: Incarnation,
+    /// Drawn at each start. It tells two processes with one incarnation apart.
+    pub process: u64,
+    pub max_format: Option<u8>,
+    pub api: Option<String>,
+    pub zone: Option<String>,
+}
+
+/// What TLS established.
+pub(super) struct Session {
+    pub nonce: [u8; 32],
+    pub certificate: CertificateDer<'static>,
+}
+
+/// Why a hello is refused. The text speaks of the refused node, and both ends show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Refusal {
+    #[error("its hello is malformed; run Quorumscope on both ends")]
+    Malformed,
+    #[error("it belongs to another cluster; compare id in [cluster]")]
+    OtherCluster,
+    #[error("its certificate does not name this node of this cluster; use the node's own node.crt")]
+    Certificate,
+    #[error("its hello is not signed for this connection; a replayed hello is never accepted")]
+    Signature,
+    #[error("it is not the node that belongs at this end; compare id in [node] and the peer addresses")]
+    OtherNode,
+    #[error("its key is not the one in [[cluster.member]]; a node with a new key needs a new id")]
+    OtherKey,
+    #[error("it speaks wire versions {} to {}, not {} to {}; upgrade one release at a time", has.0, has.1, needs.0, needs.1)]
+    Version { has: (u8, u8), needs: (u8, u8) },
+    #[error("its protocol or its first voters differ; use the same [cluster] section on all nodes")]
+    OtherConfiguration,
+    #[error(
+        "its incarnation {has} is below {seen}, so its data folder is old or was wiped; replace it with a new node"
+    )]
+    OldIncarnation { has: Incarnation, seen: Incarnation },
+    #[error("another process claimed its incarnation {0}, so its data folder is a copy; replace it with a new node")]
+    ClaimedTwice(Incarnation),
+    #[error("the reason is unknown to this release; read the log of the node that refuses")]
+    Unknown,
+}
+
+impl Hello {
+    pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, NoEntropy> {
+        let mut digest = Hasher256::new();
+        digest.update(config.cluster.protocol.name().as_bytes()).update(&[0]);
+        // All regions and their gateways agree on one layout.
+        let whole = config.cluster.whole();
+        for voter in whole.with_role(Role::Voter) {
+            digest.number(voter.0.into());
+        }
+        if let Some(genesis) = whole.genesis() {
+            digest.update(&genesis.id().0);
+        }
+        for region in &whole.regions.0 {
+            digest.update(region.as_bytes()).update(&[0]);
+        }
+        if let Some(shards) = config.cluster.shards {
+            digest.update(b"shards").number(shards.into());
+        }
+        let own = config.cluster.member(config.node.id);
+        Ok(Self {
+            node: config.node.id,
+            cluster: config.cluster.id,
+            configuration: digest.finish(),
+            versions: (wire::VERSION - 1, wire::VERSION),
+            incarnation,
+            process: crate::os::entropy::random_seed()?,
+            max_format: Some(config.offered_format()),
+            api: own.map(|own| own.api.clone()),
+            zone: own.and_then(|own| own.zone.clone()),
+        })
+    }
+
+    pub(super) fn seal(&self, key: &SecretKey, nonce: &[u8; 32]) -> Vec<u8> {
+        let body = serde_json::to_vec(self).expect("numbers and text always serialize");
+        [key.sign(&statement(&key.public(), nonce, &body)).0.as_slice(), &body].concat()
+    }
+
+    /// Returns a hello only if its sender is the node that it names, in this cluster.
+    pub(super) fn open(bytes: &[u8], session: &Session, cluster: u64) -> Result<(Self, PublicKey), Refusal> {
+        let parts = bytes.split_first_chunk().filter(|_| bytes.len() <= MAX_HELLO_BYTES);
+        let (signature, body) = parts.ok_or(Refusal::Malformed)?;
+        let hello: Self = serde_json::from_slice(body).map_err(|_| Refusal::Malformed)?;
+        // The API's address goes into redirects, and the zone into status pages.
+        if hello.api.as_ref().is_some_and(|api| config::base_url(api).as_ref() != Ok(api))
+            || hello.zone.as_ref().is_some_and(|zone| zone.len() > config::MAX_ZONE_BYTES)
+        {
+            return Err(Refusal::Malformed);
+        }
+        if hello.cluster != cluster {
+            return Err(Refusal::OtherCluster);
+        }
+        let key = tls::certified_key(&session.certificate, hello.node, cluster).ok_or(Refusal::Certificate)?;
+        if !secret::verify(&key, &statement(&key, &session.nonce, body), &Signature(*signature)) {
+            return Err(Refusal::Signature);
+        }
+        Ok((hello, key))
+    }
+
+    /// The wire version for a link to `other`, if the two nodes can work together.
+    pub(super) fn agree(&self, other: &Self) -> Result<u8, Refusal> {
+        let version = self.versions.1.min(other.versions.1);
+        if other.node == self.node {
+            Err(Refusal::OtherNode)
+        } else if version < self.versions.0.max(other.versions.0) {
+            Err(Refusal::Version { has: other.versions, needs: self.versions })
+        } else if other.configuration != self.configuration {
+            Err(Refusal::OtherConfiguration)
+        } else {
+            Ok(version)
+        }
+    }
+}
+
+fn statement(key: &PublicKey, nonce: &[u8; 32], body: &[u8]) -> Vec<u8> {
+    [DOMAIN, &key.0, nonce, body].concat()
+}

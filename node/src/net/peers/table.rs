@@ -1,0 +1,171 @@
+//! What does this node know of each peer, and which link does it send over?
+//!
+//! Only members of the configuration and nodes that proved a certificate get an entry, so strangers cannot grow the
+//! table. Incarnations are remembered until this process ends: they catch mistakes and prove nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use quorumscope_core::types::{Incarnation, NodeId};
+use tokio::sync::Notify;
+
+use super::PeerInfo;
+use super::hello::{Hello, Refusal};
+use super::link::Link;
+use crate::setup::config::NodeConfig;
+
+/// Each peer gets this many log lines in a window, and so do all strangers together.
+const LOG_LINES: u32 = 12;
+const LOG_WINDOW: Duration = Duration::from_secs(60);
+
+pub(super) struct Table {
+    own: NodeId,
+    peers: BTreeMap<NodeId, Peer>,
+    strangers: LogBudget,
+    pub cut: Vec<NodeId>,
+}
+
+#[derive(Default)]
+struct Peer {
+    info: PeerInfo,
+    /// The link that the lower id dialled, then the link that the higher id dialled.
+    links: [Option<Arc<Link>>; 2],
+    /// The highest incarnation so far, and the process that claimed it.
+    highest: Option<(Incarnation, u64)>,
+    /// The process that was admitted last. Only it has links.
+    process: u64,
+    redial: Arc<Notify>,
+    log: LogBudget,
+}
+
+#[derive(Default)]
+struct LogBudget {
+    since: Option<Instant>,
+    lines: u32,
+}
+
+impl Table {
+    pub(super) fn new(config: &NodeConfig) -> Self {
+        let own = config.node.id;
+        let peers = config.cluster.members.iter().filter(|member| member.id != own).map(|member| {
+            let info = PeerInfo { api: Some(member.api.clone()), zone: member.zone.clone(), ..PeerInfo::default() };
+            (member.id, Peer { info, ..Peer::default() })
+        });
+        Self { own, peers: peers.collect(), strangers: LogBudget::default(), cut: Vec::new() }
+    }
+
+    pub(super) fn send(&mut self, to: NodeId, payload: Bytes) -> bool {
+        let Some(peer) = self.peers.get_mut(&to).filter(|_| !self.cut.contains(&to)) else { return false };
+        let queued = peer.link().is_some_and(|link| link.push(payload));
+        peer.info.send_failures += u64::from(!queued);
+        queued
+    }
+
+    pub(super) fn list(&self) -> Vec<PeerInfo> {
+        let info = |(node, peer): (&NodeId, &Peer)| PeerInfo {
+            node: *node,
+            connected: peer.link().is_some(),
+            ..peer.info.clone()
+        };
+        self.peers.iter().map(info).collect()
+    }
+
+    pub(super) fn api_of(&self, node: NodeId) -> Option<String> {
+        self.peers.get(&node)?.info.api.clone()
+    }
+
+    /// Signals that the peer dialled in, and so is worth dialling now.
+    pub(super) fn redial(&mut self, node: NodeId) -> Arc<Notify> {
+        Arc::clone(&self.peers.entry(node).or_default().redial)
+    }
+
+    /// Checks and records the incarnation in one step, so that two processes cannot both pass.
+    pub(super) fn admit(&mut self, hello: &Hello, version: u8) -> Result<(), Refusal> {
+        let peer = self.peers.entry(hello.node).or_default();
+        let has = hello.incarnation;
+        match peer.highest {
+            _ if has == Incarnation(0) => {}
+            Some((seen, _)) if has < seen => return Err(Refusal::OldIncarnation { has, seen }),
+            Some((seen, process)) if has == seen && process != hello.process => return Err(Refusal::ClaimedTwice(has)),
+            Some(_) | None => peer.highest = Some((has, hello.process)),
+        }
+        if peer.process != hello.process {
+            peer.process = hello.process;
+            peer.links.iter_mut().filter_map(Option::take).for_each(|link| link.close());
+        }
+        let info = &mut peer.info;
+        (info.api, info.zone) = (hello.api.clone(), hello.zone.clone());
+        (info.max_format, info.wire_version) = (hello.max_format, Some(version));
+        Ok(())
+    }
+
+    /// Starts to use a link, unless another process of that node was admitted since its hello.
+    pub(super) fn attach(&mut self, hello: &Hello, dialled: bool, link: &Arc<Link>) -> bool {
+        let Some(peer) = self.peers.get_mut(&hello.node).filter(|peer| peer.process == hello.process) else {
+            return false;
+        };
+        if peer.link().is_none() && peer.log.spend() {
+            tracing::info!(peer = %hello.node, incarnation = hello.incarnation.0, "peer connected");
+        }
+        let slot = usize::from(dialled != (self.own < hello.node));
+        if let Some(old) = peer.links[slot].replace(Arc::clone(link)) {
+            old.close();
+        }
+        peer.info.refusal = None;
+        if !dialled {
+            peer.redial.notify_one();
+        }
+        true
+    }
+
+    pub(super) fn detach(&mut self, node: NodeId, link: &Arc<Link>, reason: &str) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        let used = peer.links.iter_mut().any(|slot| slot.take_if(|open| Arc::ptr_eq(open, link)).is_some());
+        if used && peer.link().is_none() && peer.log.spend() {
+            tracing::warn!(peer = %node, reason, "peer disconnected");
+        }
+    }
+
+    /// Records a refusal. `node` is `None` if the other end proved no identity.
+    pub(super) fn refused(&mut self, node: Option<NodeId>, address: &str, reason: String) {
+        let Some(node) = node.filter(|node| *node != self.own) else {
+            if self.strangers.spend() {
+                tracing::warn!(address, reason, "peer connection refused");
+            }
+            return;
+        };
+        let peer = self.peers.entry(node).or_default();
+        if peer.info.refusal.as_ref() != Some(&reason) && peer.log.spend() {
+            tracing::warn!(peer = %node, address, reason, "peer connection refused");
+        }
+        peer.info.refusal = Some(reason);
+    }
+
+    #[cfg(test)]
+    pub(super) fn link_to(&self, node: NodeId) -> Option<Arc<Link>> {
+        self.peers.get(&node)?.link().cloned()
+    }
+
+    #[cfg(test)]
+    pub(super) fn links(&self, node: NodeId) -> usize {
+        self.peers.get(&node).map_or(0, |peer| peer.links.iter().flatten().count())
+    }
+}
+
+impl Peer {
+    fn link(&self) -> Option<&Arc<Link>> {
+        self.links.iter().flatten().next()
+    }
+}
+
+impl LogBudget {
+    fn spend(&mut self) -> bool {
+        if self.since.is_none_or(|since| since.elapsed() >= LOG_WINDOW) {
+            *self = Self { since: Some(Instant::now()), lines: 0 };
+        }
+        self.lines = self.lines.saturating_add(1);
+        self.lines <= LOG_LINES
+    }
+}

@@ -1,0 +1,175 @@
+//! Each attempt to get in, and its answer.
+
+use futures_util::FutureExt as _;
+use tokio::io::AsyncWriteExt as _;
+
+use super::*;
+use crate::setup::config::{ProtocolKind, Role};
+use crate::setup::keys::{Authority, SecretKey};
+
+/// Certifies the key of `config` for another node or cluster, with the site's own authority.
+fn certify(site: &Site, config: &mut NodeConfig, node: NodeId) {
+    let authority = Authority::new(config.cluster.id, &SecretKey::read(&site.path().join("ca.key")).unwrap()).unwrap();
+    let (ca, certificate) = (site.path().join("both.crt"), site.path().join("other.crt"));
+    let trusted = std::fs::read_to_string(&config.federation.tls.ca).unwrap() + &authority.certificate().unwrap();
+    std::fs::write(&ca, trusted).unwrap();
+    std::fs::write(&certificate, authority.issue(node, "localhost", config.key()).unwrap()).unwrap();
+    (config.federation.tls.ca, config.federation.tls.certificate, config.node.id) = (ca, certificate, node);
+}
+
+#[tokio::test]
+async fn tls_refuses_no_certificate_and_that_of_another_authority() {
+    let (site, other) = (Site::new(), Site::new());
+    let _n1 = site.start(N1, 1);
+    let (ca, stranger) = (site.path().join("ca.crt"), other.config(N2));
+    let chain = tls::certificates(&stranger.federation.tls.certificate).unwrap();
+    let foreign = tls::client().with_root_certificates(tls::roots(&ca).unwrap());
+    let foreign = Arc::new(foreign.with_client_auth_cert(chain, stranger.key().pkcs8().into()).unwrap());
+    for (connector, alert) in [(tls::connector(&ca).unwrap(), "CertificateRequired"), (foreign.into(), "UnknownCA")] {
+        // The client only reads: a write could meet a closed socket and lose the alert.
+        let name = tls::node_name(N1, site.config(N1).cluster.id).try_into().unwrap();
+        let mut stream = connector.connect(name, TcpStream::connect(site.address(N1)).await.unwrap()).await.unwrap();
+        let error = stream.read_u8().await.unwrap_err();
+        assert!(error.to_string().contains(alert), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_dialler_refuses_another_authority_and_another_node_at_the_address() {
+    let (site, other) = (Site::new(), Site::new());
+    let mut config = site.config(N1);
+    config.cluster.members[1].peer = other.address(N2).to_string();
+    config.cluster.members[2].peer = site.address(N2).to_string();
+    let _listening =
+        (other.start(N2, 1), run(site.listeners[1].try_clone().unwrap(), &site.config(N2), hello(&site.config(N2), 1)));
+    // On another port, so that the real n2 does not dial in.
+    let n1 = run(listener(), &config, hello(&config, 1));
+    n1.refusal(N2, "UnknownIssuer").await;
+    n1.refusal(NodeId(3), "not valid for name").await;
+    assert!(n1.peers.list().iter().all(|info| !info.connected));
+}
+
+#[tokio::test]
+async fn a_certificate_holds_for_one_node_of_one_cluster() {
+    let site = Site::new();
+    let mut config = site.config(N2);
+    let honest = hello(&config, 1);
+    config.cluster.id ^= 1;
+    certify(&site, &mut config, N2);
+    // n1 trusts the authorities of both clusters, so only the name can stop this certificate.
+    let mut trusting = site.config(N1);
+    trusting.federation.tls.ca.clone_from(&config.federation.tls.ca);
+    let n1 = site.start_with(&trusting, hello(&trusting, 1));
+    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(Refusal::OtherCluster));
+    assert_eq!(site.verdict(&config, &honest).await, Some(Refusal::Certificate));
+    assert_eq!(site.verdict(&site.config(NodeId(3)), &honest).await, Some(Refusal::Certificate));
+    assert_eq!(site.verdict(&trusting, &hello(&trusting, 1)).await, Some(Refusal::OtherNode));
+    assert!(n1.peers.list().iter().all(|info| !info.connected && info.refusal.is_none()));
+}
+
+#[tokio::test]
+async fn a_certified_key_must_be_the_listed_one() {
+    let site = Site::new();
+    let _n1 = site.start(N1, 1);
+    let mut config = site.config(NodeId(3));
+    certify(&site, &mut config, N2);
+    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(Refusal::OtherKey));
+}
+
+#[tokio::test]
+async fn a_hello_holds_on_its_own_connection_only() {
+    let site = Site::new();
+    let (_n1, config) = (site.start(N1, 1), site.config(N2));
+    let mut recorded = Vec::new();
+    let record = |nonce: &[u8; 32]| {
+        recorded = hello(&config, 1).seal(config.key(), nonce);
+        recorded.clone()
+    };
+    assert_eq!(site.greet(&config, record).await.1, None);
+    assert_eq!(site.greet(&config, |_| recorded).await.1, Some(Refusal::Signature));
+}
+
+#[tokio::test]
+async fn a_malformed_hello_is_refused() {
+    let site = Site::new();
+    let (_n1, config) = (site.start(N1, 1), site.config(N2));
+    for length in [0, 64, 100, 5_000] {
+        assert_eq!(site.greet(&config, |_| vec![b'{'; length]).await.1, Some(Refusal::Malformed));
+    }
+    let header = Hello { api: Some("http://a:1\r\nSet-Cookie:1".into()), ..hello(&config, 1) };
+    assert_eq!(site.verdict(&config, &header).await, Some(Refusal::Malformed));
+}
+
+#[tokio::test]
+async fn another_protocol_or_other_first_voters_are_refused() {
+    let site = Site::new();
+    let _n1 = site.start(N1, 1);
+    let (mut protocol, mut voters) = (site.config(N2), site.config(N2));
+    protocol.cluster.protocol = ProtocolKind::Paxos;
+    voters.cluster.members[2].role = Role::Observer;
+    for config in [protocol, voters] {
+        assert_eq!(site.verdict(&config, &hello(&config, 1)).await, Some(Refusal::OtherConfiguration));
+    }
+}
+
+#[tokio::test]
+async fn releases_one_apart_connect_and_two_apart_do_not() {
+    let site = Site::new();
+    let (own, config) = (site.config(N1), site.config(N2));
+    let n1 = site.start_with(&own, Hello { versions: (4, 5), ..hello(&own, 1) });
+    let base = hello(&config, 1);
+    for (release, agreed) in [(3, None), (4, Some(4)), (5, Some(5)), (6, Some(5)), (7, None)] {
+        let versions = (release - 1, release);
+        let verdict = site.verdict(&config, &Hello { versions, ..base.clone() }).await;
+        assert_eq!(verdict, agreed.is_none().then_some(Refusal::Version { has: versions, needs: (4, 5) }));
+        assert!(agreed.is_none() || n1.info(N2).wire_version == agreed);
+    }
+}
+
+#[tokio::test]
+async fn an_incarnation_only_rises_and_a_repair_does_not_reset_it() {
+    let site = Site::new();
+    let (_n1, config) = (site.start(N1, 1), site.config(N2));
+    let (fifth, seen) = (hello(&config, 5), Incarnation(5));
+    for (hello, verdict) in [
+        (fifth.clone(), None),
+        (fifth, None),
+        (hello(&config, 5), Some(Refusal::ClaimedTwice(seen))),
+        (hello(&config, 0), None),
+        (hello(&config, 4), Some(Refusal::OldIncarnation { has: Incarnation(4), seen })),
+        (hello(&config, 6), None),
+    ] {
+        assert_eq!(site.verdict(&config, &hello).await, verdict);
+    }
+}
+
+#[tokio::test]
+async fn an_old_copy_learns_why_it_is_refused_and_does_not_disturb_the_node() {
+    let site = Site::new();
+    let (mut n1, n2, config) = (site.start(N1, 1), site.start(N2, 5), site.config(N2));
+    linked(&n1, &n2).await;
+    let copy = run(listener(), &config, hello(&config, 4));
+    copy.refusal(N1, "n1 refuses n2: its incarnation i4 is below i5").await;
+    assert!(!copy.peers.send(N1, "copy".into()) && n2.peers.send(N1, "node".into()));
+    assert_eq!(n1.next().await, (N2, "node".into()));
+}
+
+#[tokio::test]
+async fn silent_connections_are_bounded_and_lock_no_peer_out() {
+    let site = Site::new();
+    let (n1, config) = (site.start(N1, 1), site.config(N2));
+    let mut silent = Vec::new();
+    for _ in 0..connect::MAX_HANDSHAKES + 8 {
+        silent.push(TcpStream::connect(site.address(N1)).await.unwrap());
+    }
+    assert_eq!(site.verdict(&config, &hello(&config, 1)).await, None);
+    tokio::task::yield_now().await;
+    assert!(silent[0].read_u8().now_or_never().is_some(), "the oldest made room");
+    for stream in &mut silent {
+        closed(stream).await;
+    }
+    let mut plain = TcpStream::connect(site.address(N1)).await.unwrap();
+    plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+    closed(&mut plain).await;
+    assert_eq!(n1.peers.list().len(), 2);
+}

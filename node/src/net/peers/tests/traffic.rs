@@ -1,0 +1,154 @@
+//! What open links carry, drop and survive.
+
+use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
+use tokio::io::AsyncWriteExt as _;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::*;
+use crate::net::peers::link::{QUEUE_BYTES, deliver};
+
+#[tokio::test]
+async fn payloads_arrive_whole_and_in_order_while_both_ends_send() {
+    let site = Site::new();
+    let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
+    linked(&n1, &n2).await;
+    let mut payloads: Vec<Bytes> = (0..3_000).map(|number| format!("{number}").into()).collect();
+    payloads.splice(7..7, [Bytes::new(), vec![7; MAX_PAYLOAD_BYTES].into()]);
+    assert!(payloads.iter().all(|payload| n1.peers.send(N2, payload.clone()) && n2.peers.send(N1, payload.clone())));
+    for payload in payloads {
+        assert!(n1.next().await == (N2, payload.clone()) && n2.next().await == (N1, payload));
+    }
+    assert!(!n1.peers.send(N2, vec![0; MAX_PAYLOAD_BYTES + 1].into()));
+}
+
+#[tokio::test]
+async fn a_cut_drops_one_direction_until_it_is_lifted() {
+    let site = Site::new();
+    let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
+    linked(&n1, &n2).await;
+    n1.peers.set_cut(&[N2]);
+    assert!(!n1.peers.send(N2, "lost".into()) && n2.peers.send(N1, "back".into()));
+    assert_eq!(n1.next().await.1, "back");
+    n1.peers.set_cut(&[]);
+    assert!(n1.peers.send(N2, "healed".into()));
+    assert_eq!((n2.next().await.1, n1.info(N2).send_failures), ("healed".into(), 0));
+}
+
+#[tokio::test]
+async fn a_joining_node_needs_no_edit_at_running_nodes() {
+    let (site, n4) = (Site::new(), NodeId(4));
+    let mut n1 = site.start(N1, 1);
+    keys::add(site.path(), None, Some("c"), None).unwrap();
+    let mut config = site.config(n4);
+    config.node.max_format = Some(1);
+    let mut joining = site.start_with(&config, hello(&config, 1));
+    until(|| n1.info(n4).connected && joining.info(N1).connected).await;
+    assert!(n1.peers.send(n4, "log".into()) && joining.peers.send(N1, "ack".into()));
+    assert_eq!((joining.next().await, n1.next().await), ((N1, "log".into()), (n4, "ack".into())));
+    assert_eq!(n1.peers.api_of(n4).unwrap(), "http://127.0.0.1:7104");
+    assert_eq!((n1.info(n4).zone.unwrap().as_str(), n1.info(n4).max_format), ("c", Some(1)));
+}
+
+#[tokio::test]
+async fn links_end_with_the_last_clone_and_return_after_a_restart() {
+    let site = Site::new();
+    let (n1, n2) = (site.start(N1, 1), site.start(N2, 1));
+    linked(&n1, &n2).await;
+    let Running { peers, mut inbox } = n2;
+    drop(peers);
+    assert_eq!(tokio::time::timeout(PATIENCE, inbox.recv()).await, Ok(None), "every task has ended");
+    until(|| !n1.info(N2).connected).await;
+    assert!(!n1.peers.send(N2, "lost".into()) && n1.info(N2).send_failures == 1);
+    let mut n2 = site.start(N2, 2);
+    linked(&n1, &n2).await;
+    assert!(n1.peers.send(N2, "again".into()));
+    assert_eq!(n2.next().await, (N1, "again".into()));
+}
+
+#[tokio::test]
+async fn a_full_queue_drops_and_counts_and_then_drains() {
+    let site = Site::new();
+    let (n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
+    linked(&n1, &n2).await;
+    let payload = Bytes::from(vec![0; 1 << 20]);
+    // This thread does not yield, so nothing leaves the queue.
+    let queued = (0..100).filter(|_| n1.peers.send(N2, payload.clone())).count();
+    assert_eq!((queued, n1.info(N2).send_failures), (QUEUE_BYTES / payload.len() - 1, 100 - queued as u64));
+    n2.next().await;
+    assert!(n1.peers.send(N2, payload));
+}
+
+#[tokio::test]
+async fn the_inbox_holds_many_small_payloads_or_few_large_ones() {
+    for (length, fits) in [(100, INBOX_PAYLOADS), (1 << 20, 8), (MAX_PAYLOAD_BYTES, 1)] {
+        let ((inbox, _receiver), payload) = (mpsc::channel(INBOX_PAYLOADS), Bytes::from(vec![0; length]));
+        let enters =
+            |_: &usize| tokio::task::unconstrained(deliver(&inbox, N1, payload.clone())).now_or_never().is_some();
+        assert_eq!((0..2 * INBOX_PAYLOADS).take_while(enters).count(), fits);
+    }
+}
+
+#[tokio::test]
+async fn an_oversized_frame_ends_the_link_and_is_not_delivered() {
+    let site = Site::new();
+    let mut n1 = site.start(N1, 1);
+    let mut socket = site.bare_link(&n1).await;
+    let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
+    // Reading answers pings, so only the frame can end this link.
+    let ended = async { while let Some(Ok(_)) = socket.next().await {} };
+    tokio::time::timeout(PATIENCE, ended).await.unwrap();
+    assert!(!n1.info(N2).connected && n1.inbox.try_recv().is_err());
+}
+
+#[tokio::test]
+async fn pings_end_a_dead_link_and_keep_an_idle_one() {
+    let (site, n3) = (Site::new(), NodeId(3));
+    let (n1, idle) = (site.start(N1, 1), site.start(n3, 1));
+    linked(&n1, &idle).await;
+    let before = n1.peers.shared.table().link_to(n3).unwrap();
+    let _dead = site.bare_link(&n1).await;
+    until(|| !n1.info(N2).connected).await;
+    assert!(Arc::ptr_eq(&before, &n1.peers.shared.table().link_to(n3).unwrap()));
+}
+
+#[tokio::test]
+async fn a_message_may_take_longer_than_a_link_may_be_silent() {
+    let site = Site::new();
+    let mut n1 = site.start(N1, 1);
+    let mut socket = site.bare_link(&n1).await;
+    // One binary frame with a mask of zeros, over seven seconds.
+    for byte in b"\x82\x88\0\0\0\0trickled" {
+        socket.get_mut().write_u8(*byte).await.unwrap();
+        socket.get_mut().flush().await.unwrap();
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    assert_eq!(n1.next().await, (N2, "trickled".into()));
+}
+
+#[tokio::test]
+async fn emulated_latency_delays_other_zones_only_and_keeps_the_order() {
+    let site = Site::new();
+    let mut config = site.config(N1);
+    let latency = Duration::from_millis(100);
+    config.node.emulated_latency = Some(latency);
+    let (n1, mut far, near) =
+        (site.start_with(&config, hello(&config, 1)), site.start(N2, 1), site.start(NodeId(3), 1));
+    linked(&n1, &far).await;
+    linked(&n1, &near).await;
+    assert_eq!(n1.peers.shared.table().link_to(NodeId(3)).unwrap().delay, None);
+    let sent = std::time::Instant::now();
+    assert!(n1.peers.send(N2, "first".into()) && n1.peers.send(N2, "second".into()));
+    assert_eq!(far.next().await.1, "first");
+    // A lower bound holds on any machine.
+    assert!(sent.elapsed() >= latency);
+    assert_eq!(far.next().await.1, "second");
+}
+
+#[tokio::test]
+async fn a_busy_port_is_an_error_that_names_it() {
+    let site = Site::new();
+    let mut config = site.config(N1);
+    config.node.listen_peer = site.address(N1);
+    let error = Peers::start(&config, Incarnation(1)).await.unwrap_err();
+    assert!(error.to_string().contains(&format!("cannot listen for peers on {}", site.address(N1))), "{error}");
+}

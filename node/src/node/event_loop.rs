@@ -1,0 +1,259 @@
+//! The node's event loop.
+//!
+//! One turn takes all events that are ready and passes them to the executor. Then it starts writes, publishes records,
+//! sends messages and answers clients. So a busy node handles many requests with one write and one message a peer.
+//!
+//! `requests` handles the node's own clients, `packet` its direct links, and `relay` the relay.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::{Hash256, Signer};
+use quorumscope_core::executor::Recorded;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::protocol::OperatorAnswer;
+use quorumscope_core::record::Role;
+use quorumscope_core::snapshot::Taken;
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use super::relay::Relay;
+use crate::net::link::LinkEvent;
+use crate::net::peers::Peers;
+use crate::node::gateway::Gateway;
+use crate::node::handle::{Control, FORMAT_KEY};
+use crate::node::monitor::Monitor;
+use crate::node::propose::ProposeError;
+use crate::node::protocols::Native;
+use crate::os::clock::Clock;
+use crate::storage::disk::Disk;
+use crate::storage::store::StoreError;
+use crate::storage::writer::{Writer, Written, make_snapshot};
+
+/// The loop looks at its clock and its waiting requests this often. A sleep does not count suspend, but the clock does.
+const SWEEP_EVERY: Span = Span::from_millis(100);
+
+/// One turn takes at most this many requests and this many packets, so that timers and the disk get their turn.
+const EVENTS_PER_TURN: usize = 1_024;
+
+/// A snapshot with the time at which it was asked for, or the reason why there is none.
+type Made = Result<(Mono, Taken), String>;
+
+/// A node between its start and its end.
+pub(super) struct EventLoop<P: Native> {
+    pub(super) node: NodeId,
+    pub(super) clock: Clock,
+    pub(super) executor: Recorded<P, Clock>,
+    pub(super) gateway: Gateway,
+    pub(super) monitor: Monitor,
+    /// The cluster and the key with which it signs its clients' requests, under a Byzantine protocol.
+    pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
+    pub(super) relay: Option<Relay>,
+    pub(super) peers: Option<Peers>,
+    pub(super) writer: Writer<P::Hard>,
+    pub(super) disk: Disk,
+    /// A protocol asks for one snapshot at a time, which bounds this channel.
+    pub(super) made: mpsc::UnboundedSender<Made>,
+    pub(super) applied: watch::Sender<LogIndex>,
+    pub(super) broken: watch::Sender<Option<String>>,
+    /// The longest election timeout.
+    pub(super) patience: Duration,
+    pub(super) log_limit: Option<u64>,
+    pub(super) work: Work,
+}
+
+/// What the loop has under way.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    pub(super) paused: bool,
+    /// Until when it may lead, once it is to stop.
+    pub(super) stops: Option<Instant>,
+    /// Why its store takes no more writes.
+    pub(super) failed: Option<StoreError>,
+    /// Held by the task that makes a backup.
+    pub(super) backup: Arc<()>,
+    /// Its encoded image, while a damaged peer fetches it.
+    pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
+    /// Whether a thread is making a snapshot.
+    pub(super) snapshotting: bool,
+    /// The first commit index that it heard from a leader. It has caught up once it has applied that.
+    pub(super) target: Option<LogIndex>,
+    /// When a full disk may cause the next snapshot.
+    pub(super) next_relief: Mono,
+    next_sweep: Mono,
+    format: u8,
+}
+
+/// The channels that wake the loop.
+pub(super) struct Inboxes {
+    pub(super) controls: mpsc::Receiver<Control>,
+    pub(super) packets: Option<mpsc::Receiver<(NodeId, Bytes)>>,
+    pub(super) written: watch::Receiver<Written>,
+    pub(super) snapshots: mpsc::UnboundedReceiver<Made>,
+}
+
+impl<P: Native> EventLoop<P> {
+    /// Runs until the owner stops or drops the node. A broken node goes on reporting its state.
+    pub(super) async fn run(mut self, Inboxes { mut controls, mut packets, mut written, mut snapshots }: Inboxes) {
+        let timer = tokio::time::sleep(Duration::ZERO);
+        let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
+        loop {
+            self.carry_out();
+            if self.may_stop() {
+                return;
+            }
+            // Deadlines mostly move later. Waking early once is cheaper than arming the timer in every turn.
+            let wake = self.executor.next_wake().map_or(self.work.next_sweep, |at| at.min(self.work.next_sweep));
+            if wake < armed {
+                armed = wake;
+                timer.as_mut().reset(Instant::now() + self.clock.until(wake));
+            }
+            let runs = !self.work.paused;
+            tokio::select! {
+                Some((from, packet)) = recv(packets.as_mut()), if runs => self.on_packet(from, &packet),
+                changed = written.changed(), if runs && self.executor.broken().is_none() => {
+                    self.on_written(&written.borrow_and_update().clone());
+                    if changed.is_err() {
+                        self.executor.halt("the writer thread runs");
+                    }
+                }
+                control = controls.recv() => match control {
+                    Some(control) => self.on_control(control),
+                    None => return,
+                },
+                Some(event) = recv::<LinkEvent>(self.relay.as_mut().map(Relay::events)) => self.on_link(event),
+                Some(made) = snapshots.recv(), if runs => self.on_made(made),
+                () = &mut timer, if runs => armed = Mono(u64::MAX),
+            }
+            if !self.work.paused {
+                let ready = std::iter::from_fn(|| packets.as_mut()?.try_recv().ok());
+                ready.take(EVENTS_PER_TURN).for_each(|(from, packet)| self.on_packet(from, &packet));
+                if written.has_changed().is_ok_and(|changed| changed) {
+                    self.on_written(&written.borrow_and_update().clone());
+                }
+                // After the packets: a node that was starved hears its leader before it misses it.
+                self.on_time();
+            }
+            let ready = std::iter::from_fn(|| controls.try_recv().ok());
+            ready.take(EVENTS_PER_TURN).for_each(|control| self.on_control(control));
+            self.submit();
+        }
+    }
+
+    fn on_time(&mut self) {
+        self.executor.on_wake();
+        let now = self.clock.now().mono;
+        if now >= self.work.next_sweep {
+            let late = now - self.work.next_sweep;
+            if late > SWEEP_EVERY && self.monitor.status.role == Role::Leader {
+                tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
+            }
+            self.work.next_sweep = now + SWEEP_EVERY;
+            self.sweep(now);
+        }
+    }
+
+    /// Whether it was told to stop and leaves nothing undone: it leads no more, or has led for long enough, and the
+    /// store has all writes.
+    fn may_stop(&self) -> bool {
+        let is_stuck = self.work.paused || self.executor.broken().is_some();
+        self.work.stops.is_some() && is_stuck || self.is_leaving() && self.writer.is_idle()
+    }
+
+    /// Whether it only waits for its disk before it stops. It takes no new work then, or a busy node would never stop.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.work.stops.is_some_and(|until| self.monitor.status.role != Role::Leader || Instant::now() >= until)
+    }
+
+    /// Transfers leadership if this node leads and has a successor.
+    pub(super) fn begin_to_stop(&mut self) {
+        tracing::info!("stopping");
+        let heir = self.executor.heir().filter(|_| !self.work.paused);
+        let waits = heir.and_then(|heir| self.hand_over(heir)).is_some();
+        self.work.stops = Some(Instant::now() + if waits { self.patience } else { Duration::ZERO });
+    }
+
+    pub(super) fn hand_over(&mut self, to: NodeId) -> Option<OperatorAnswer> {
+        if self.executor.status().role == Role::Leader {
+            tracing::info!(peer = %to, "hands over");
+        }
+        self.executor.on_transfer_asked(to)
+    }
+
+    fn on_written(&mut self, written: &Written) {
+        if let Some(ticket) = written.through {
+            self.writer.on_written(ticket);
+            self.executor.on_written(ticket);
+        }
+        if let Some(error) = &written.failed {
+            self.work.failed = Some(error.clone());
+            self.executor.halt(&format!("the store failed: {error}"));
+        }
+    }
+
+    fn on_made(&mut self, made: Made) {
+        self.work.snapshotting = false;
+        match made {
+            Ok((since, made)) => {
+                self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
+                self.executor.on_snapshot_made(made);
+            }
+            Err(fact) => self.executor.halt(&fact),
+        }
+    }
+
+    /// Does what the executor asks for. Records go before messages, so that no arrival precedes its departure.
+    fn carry_out(&mut self) {
+        let now = self.clock.now().mono;
+        if let Err(fact) = self.writer.write(now, &mut self.executor.outbox().writes) {
+            self.executor.halt(fact);
+        }
+        for state in self.executor.outbox().snapshots.drain(..) {
+            self.work.snapshotting = true;
+            let (made, disk, is_signed) = (self.made.clone(), self.disk.clone(), self.signer.is_some());
+            tokio::task::spawn_blocking(move || {
+                // A Byzantine protocol signs the hash. Computing it within a step would stop the loop.
+                let hashed = |taken: Taken| Taken { hash: is_signed.then(|| Hash256::of(&taken.data)), ..taken };
+                // The node may be gone by then.
+                drop(made.send(make_snapshot(state, Sessions::default(), &disk).map(|taken| (now, hashed(taken)))));
+            });
+        }
+        self.publish();
+        self.send_messages();
+        self.monitor.look(now, self.executor.status());
+        self.answer(now);
+        self.publish();
+        self.report_progress();
+    }
+
+    fn report_progress(&mut self) {
+        if let (Some(time), Some(snapshot)) = (self.executor.recorder().restoring.take(), self.executor.snapshot()) {
+            self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
+        }
+        let applied = self.executor.applied();
+        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0
+        {
+            let level = self.executor.values().get(FORMAT_KEY).and_then(|level| level.parse().ok()).unwrap_or(1);
+            if std::mem::replace(&mut self.work.format, level) < level && level > 1 {
+                self.writer.set_format(level);
+            }
+        }
+        if let Some(fact) = self.executor.broken().filter(|_| self.broken.borrow().is_none()) {
+            self.broken.send_replace(Some(fact.into()));
+            let why = self.why_over();
+            self.gateway.give_up(&why, |_| true);
+        }
+    }
+
+    /// The answer of a broken node.
+    pub(super) fn why_over(&self) -> ProposeError {
+        self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
+    }
+}
+
+/// Receives from a channel that may not exist.
+async fn recv<T>(channel: Option<&mut mpsc::Receiver<T>>) -> Option<T> {
+    channel?.recv().await
+}

@@ -1,0 +1,337 @@
+//! The requests of a node's own clients.
+//!
+//! The gateway turns operations into proposals, and answers into results. It does no I/O. A request without a session
+//! runs in the gateway's own session, which it opens on demand. At most [`WINDOW`] of those are under way, because a
+//! session stores no more results. The others wait in a bounded backlog.
+
+use std::collections::{HashMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::machine::kv::{Answer, Operation};
+use quorumscope_core::machine::session::{MAX_RESULTS, SessionAnswer};
+use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span, Term};
+
+use crate::node::handle::{Caller, Executed, InSession, Session};
+use crate::node::propose::{Placed, ProposeError, placed};
+
+/// Unacknowledged requests in the gateway's own session.
+const WINDOW: usize = MAX_RESULTS;
+
+/// Requests that wait at one node, and the bytes of their commands. Beyond either it refuses new ones.
+const MAX_REQUESTS: usize = 16_384;
+const MAX_BYTES: usize = 64 << 20;
+
+/// The gateway forgets a request after this time without an answer.
+const FORGET_AFTER: Span = Span::from_secs(30);
+
+/// The top three bits of every client that a gateway names. Random bits follow, and the gateway's node comes last.
+const CLIENT_MARK: u64 = 0b001;
+
+/// A new client of this node's gateway.
+pub(crate) fn client_of(node: NodeId, random: u64) -> ClientId {
+    ClientId(CLIENT_MARK << 61 | (random >> 19) << 16 | u64::from(node.0 & 0xffff))
+}
+
+/// The node whose gateway named this client.
+pub(crate) fn home(client: ClientId) -> Option<NodeId> {
+    (client.0 >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
+}
+
+/// What a caller waits for.
+#[derive(Debug)]
+enum Wish {
+    /// A command in the gateway's session, kept in case that session has expired.
+    Anonymous(Bytes, Caller<Executed>),
+    InSession(Caller<Executed>),
+    Read(Caller<Executed>),
+    Open(Caller<Session>),
+    OpenOwn,
+    Raw(Caller<Placed>),
+    /// The outcome of a relaxed command whose caller has its early answer.
+    Settled,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    wish: Wish,
+    since: Mono,
+    /// `None` for a read.
+    proposal: Option<Proposal>,
+    /// When it was last submitted again.
+    repeated: Option<Mono>,
+}
+
+/// The gateway's own session.
+#[derive(Debug)]
+struct Own {
+    client: ClientId,
+    opened: Option<LogIndex>,
+    acknowledged: u64,
+    /// For each number after `acknowledged`: whether it has its answer.
+    answered: VecDeque<bool>,
+}
+
+/// A request that has its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finished {
+    Committed { since: Mono, index: LogIndex },
+    Read,
+    Refused,
+    Other,
+}
+
+#[derive(Debug)]
+pub(crate) struct Gateway {
+    node: NodeId,
+    rng: Rng,
+    own: Option<Own>,
+    reader: (ClientId, u64),
+    backlog: VecDeque<(Bytes, Caller<Executed>, Mono)>,
+    waiting: HashMap<(ClientId, RequestNumber), Waiting>,
+    bytes: usize,
+    proposals: Vec<Proposal>,
+    reads: Vec<ReadRequest>,
+}
+
+impl Gateway {
+    pub(crate) fn new(node: NodeId, seed: u64) -> Self {
+        let mut rng = Rng::new(seed, 0x6a);
+        Self {
+            node,
+            reader: (client_of(node, rng.bits()), 0),
+            rng,
+            own: None,
+            backlog: VecDeque::new(),
+            waiting: HashMap::new(),
+            bytes: 0,
+            proposals: Vec::new(),
+            reads: Vec::new(),
+        }
+    }
+
+    /// The number of requests without an answer.
+    pub(crate) fn len(&self) -> usize {
+        self.backlog.len() + self.waiting.len()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
+    }
+
+    pub(crate) fn execute(&mut self, now: Mono, command: Bytes, session: Option<InSession>, caller: Caller<Executed>) {
+        let Some(InSession { session, number, acknowledged }) = session else {
+            self.bytes += command.len();
+            return self.backlog.push_back((command, caller, now));
+        };
+        match self.waiting.get_mut(&(session.client, number)) {
+            // A retry takes over the attempt that is under way. That attempt may still commit, so it is no refusal.
+            Some(Waiting { wish: Wish::InSession(earlier), .. }) => {
+                drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
+            }
+            Some(_) => drop(caller.send(Err(ProposeError::Waits))),
+            None => {
+                let proposal = Proposal::operation(session.client, number, session.opened, acknowledged, command);
+                self.submit(now, proposal, Wish::InSession(caller));
+            }
+        }
+    }
+
+    pub(crate) fn open_session(&mut self, now: Mono, caller: Caller<Session>) {
+        let client = self.new_client();
+        self.submit(now, Proposal::open_session(client, RequestNumber(1)), Wish::Open(caller));
+    }
+
+    pub(crate) fn propose(&mut self, now: Mono, proposal: Proposal, caller: Caller<Placed>) {
+        if self.waiting.contains_key(&(proposal.client, proposal.number)) {
+            return drop(caller.send(Err(ProposeError::Waits)));
+        }
+        self.submit(now, proposal, Wish::Raw(caller));
+    }
+
+    pub(crate) fn read(&mut self, now: Mono, key: String, how: ReadHow, caller: Caller<Executed>) {
+        self.reader.1 += 1;
+        let (client, number) = (self.reader.0, RequestNumber(self.reader.1));
+        self.reads.push(ReadRequest { client, number, how, query: Operation::Get { key }.encode() });
+        let waiting = Waiting { wish: Wish::Read(caller), since: now, proposal: None, repeated: None };
+        self.waiting.insert((client, number), waiting);
+    }
+
+    /// The reads that the node has not seen yet.
+    pub(crate) fn take_reads(&mut self) -> Vec<ReadRequest> {
+        std::mem::take(&mut self.reads)
+    }
+
+    /// The proposals that the node has not seen yet, with as much of the backlog as the window allows.
+    pub(crate) fn take_proposals(&mut self, now: Mono) -> Vec<Proposal> {
+        if self.own.is_none() && !self.backlog.is_empty() {
+            let client = self.new_client();
+            self.own = Some(Own { client, opened: None, acknowledged: 1, answered: VecDeque::new() });
+            self.submit(now, Proposal::open_session(client, RequestNumber(1)), Wish::OpenOwn);
+        }
+        while let Some(Own { client, opened: Some(opened), acknowledged, answered }) = &mut self.own
+            && answered.len() < WINDOW
+            && let Some((command, caller, since)) = self.backlog.pop_front()
+        {
+            self.bytes -= command.len();
+            if !caller.is_closed() {
+                answered.push_back(false);
+                let (number, low) =
+                    (RequestNumber(*acknowledged + answered.len() as u64), RequestNumber(*acknowledged));
+                let proposal = Proposal::operation(*client, number, *opened, low, command.clone());
+                self.submit(since, proposal, Wish::Anonymous(command, caller));
+            }
+        }
+        std::mem::take(&mut self.proposals)
+    }
+
+    /// The proposals that were last submitted more than `interval` ago. Their sessions discard the duplicates.
+    pub(crate) fn repeat(&mut self, now: Mono, interval: Span) -> Vec<Proposal> {
+        let is_late = |waiting: &&mut Waiting| waiting.repeated.unwrap_or(waiting.since) + interval < now;
+        let late = self.waiting.values_mut().filter(is_late);
+        late.filter_map(|waiting| waiting.proposal.clone().inspect(|_| waiting.repeated = Some(now))).collect()
+    }
+
+    /// Gives up on requests that have waited too long.
+    pub(crate) fn expire(&mut self, now: Mono) {
+        self.give_up(&ProposeError::TimedOut, |since| since + FORGET_AFTER < now);
+    }
+
+    /// Fails the requests for whose time of arrival `is_due` holds.
+    pub(crate) fn give_up(&mut self, why: &ProposeError, is_due: impl Fn(Mono) -> bool) {
+        while let Some((command, caller, _)) = self.backlog.pop_front_if(|(.., since)| is_due(*since)) {
+            self.bytes -= command.len();
+            drop(caller.send(Err(why.clone())));
+        }
+        let due: Vec<_> = self.waiting.extract_if(|_, waiting| is_due(waiting.since)).collect();
+        for (name, waiting) in due {
+            self.finish(name, waiting, Err(why.clone()));
+        }
+    }
+
+    /// Takes an answer of the node. Returns `None` if no caller here waits for it.
+    pub(crate) fn answer(
+        &mut self,
+        name: (ClientId, RequestNumber),
+        outcome: &Outcome,
+        term_at: impl Fn(LogIndex) -> Option<Term>,
+    ) -> Option<Finished> {
+        let waiting = self.waiting.remove(&name)?;
+        if matches!(outcome, Outcome::Accepted { .. }) {
+            self.waiting.insert(name, Waiting { wish: Wish::Settled, proposal: None, ..waiting });
+        }
+        Some(self.finish(name, waiting, placed(outcome.clone(), term_at)))
+    }
+
+    fn finish(
+        &mut self,
+        (client, number): (ClientId, RequestNumber),
+        Waiting { wish, since, proposal, repeated }: Waiting,
+        result: Result<Placed, ProposeError>,
+    ) -> Finished {
+        self.bytes -= proposal.map_or(0, |proposal| proposal.payload.len());
+        // The refusal of one attempt says nothing about an earlier one.
+        let unsure =
+            |error: ProposeError| if repeated.is_some() && error.is_refusal() { ProposeError::TimedOut } else { error };
+        let finished = match (&wish, &result) {
+            (Wish::Read(_), Ok(_)) => Finished::Read,
+            (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Ok(placed)) => {
+                Finished::Committed { since, index: placed.index }
+            }
+            (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Err(error)) if error.is_refusal() => {
+                Finished::Refused
+            }
+            _ => Finished::Other,
+        };
+        // A caller may have gone.
+        match wish {
+            Wish::Anonymous(command, caller) => match executed(result).map_err(unsure) {
+                Err(ProposeError::NoSession) => {
+                    self.own.take_if(|own| own.client == client);
+                    self.bytes += command.len();
+                    self.backlog.push_front((command, caller, since));
+                    return Finished::Other;
+                }
+                result => {
+                    self.acknowledge(client, number);
+                    drop(caller.send(result));
+                }
+            },
+            Wish::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
+            Wish::Read(caller) => drop(caller.send(executed(result))),
+            Wish::Open(caller) => drop(caller.send(opened(result).map(|opened| Session { client, opened }))),
+            Wish::OpenOwn => self.on_opened(opened(result)),
+            Wish::Raw(caller) => drop(caller.send(result)),
+            Wish::Settled => {}
+        }
+        finished
+    }
+
+    /// If the gateway's session does not open, no command of the backlog has reached the log.
+    fn on_opened(&mut self, result: Result<LogIndex, ProposeError>) {
+        match (result, &mut self.own) {
+            (Ok(index), Some(own)) => own.opened = Some(index),
+            (Ok(_), None) => {}
+            (Err(error), _) => {
+                self.own = None;
+                let refusal = if error.is_refusal() { error } else { ProposeError::NotLeader { leader: None } };
+                for (command, caller, _) in self.backlog.drain(..) {
+                    self.bytes -= command.len();
+                    drop(caller.send(Err(refusal.clone())));
+                }
+            }
+        }
+    }
+
+    fn acknowledge(&mut self, client: ClientId, number: RequestNumber) {
+        let Some(own) = self.own.as_mut().filter(|own| own.client == client) else { return };
+        let place = number.0.checked_sub(own.acknowledged + 1).and_then(|place| usize::try_from(place).ok());
+        if let Some(answered) = place.and_then(|place| own.answered.get_mut(place)) {
+            *answered = true;
+        }
+        while own.answered.pop_front_if(|answered| *answered).is_some() {
+            own.acknowledged += 1;
+        }
+    }
+
+    fn submit(&mut self, since: Mono, proposal: Proposal, wish: Wish) {
+        self.bytes += proposal.payload.len();
+        let name = (proposal.client, proposal.number);
+        self.waiting.insert(name, Waiting { wish, since, proposal: Some(proposal.clone()), repeated: None });
+        self.proposals.push(proposal);
+    }
+
+    fn new_client(&mut self) -> ClientId {
+        client_of(self.node, self.rng.bits())
+    }
+}
+
+fn opened(result: Result<Placed, ProposeError>) -> Result<LogIndex, ProposeError> {
+    match result?.result.as_deref().and_then(SessionAnswer::decode) {
+        Some(SessionAnswer::Opened(index)) => Ok(index),
+        Some(_) | None => Err(ProposeError::NoSession),
+    }
+}
+
+fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeError> {
+    let Placed { index, term, result } = result?;
+    match result.as_deref().and_then(SessionAnswer::decode) {
+        Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
+            Some(Answer::Value(value)) => Ok(Executed { index, term, value }),
+            // The number was used before, for something else than an operation.
+            Some(Answer::Malformed | Answer::Refused(_)) | None => Err(ProposeError::Forgotten),
+        },
+        Some(SessionAnswer::NoSession) => Err(ProposeError::NoSession),
+        Some(SessionAnswer::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
+        Some(SessionAnswer::NotHere) => Err(ProposeError::NotLeader { leader: None }),
+        Some(
+            SessionAnswer::Forgotten | SessionAnswer::Opened(_) | SessionAnswer::Closed | SessionAnswer::Malformed,
+        )
+        | None => Err(ProposeError::Forgotten),
+    }
+}
+
+#[cfg(test)]
+mod tests;

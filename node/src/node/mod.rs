@@ -1,0 +1,228 @@
+//! A running node.
+//!
+//! A node is an event loop and a writer thread. Killing it drops the loop and the writes that have not begun. Only the
+//! store remains. Read `event_loop` next. `gateway` turns the requests of a `handle` into proposals, without I/O.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::executor::Recorded;
+use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Raft};
+use quorumscope_core::record::Body;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::NodeId;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+
+use self::handle::{Control, Handle};
+use self::hooks::{Hooks, NoHooks};
+use self::monitor::{Monitor, Tracing};
+use self::protocols::Native;
+use self::signatures::Keys;
+use crate::net::link::{Address, Link};
+use crate::net::peers::Peers;
+use crate::os::clock::Clock;
+use crate::storage::store::{Store, StoreError};
+use crate::storage::writer::{Writer, Written};
+
+mod error;
+mod event_loop;
+pub(crate) mod gateway;
+pub(crate) mod handle;
+pub(crate) mod hooks;
+mod monitor;
+pub(crate) mod observed;
+pub(crate) mod packet;
+pub(crate) mod propose;
+pub(crate) mod protocols;
+mod relay;
+mod requests;
+pub(crate) mod settings;
+pub(crate) mod signatures;
+
+pub use error::{DaemonError, StartError};
+use event_loop::{EventLoop, Inboxes};
+use requests::STATE_QUOTA_BYTES;
+
+/// Requests that wait for the event loop. Further callers wait for room.
+const CONTROL_QUEUE: usize = 4_096;
+
+/// What a node is started with.
+#[derive(Clone, Debug)]
+pub struct NodeSettings<C = Config<AllOn>> {
+    /// Which node.
+    pub node: NodeId,
+    /// Of which cluster; a store of another one is refused.
+    pub cluster: u64,
+    /// Settings of the cluster, the same on all nodes. Its voters are those that the store was formatted with; where
+    /// they are others, the store's count, and [`Hooks::on_settings_differ`] says so.
+    pub config: C,
+    /// The relay that receives its records. It also carries its messages, unless the node has direct links.
+    pub relay: Option<Address>,
+    /// For its own random choices; differs between nodes and between starts.
+    pub seed: u64,
+    /// Its clocks.
+    pub clock: Clock,
+}
+
+/// What a daemon adds to a node.
+pub(crate) struct Extras {
+    pub(crate) hooks: Box<dyn Hooks>,
+    pub(crate) peers: Option<(Peers, mpsc::Receiver<(NodeId, Bytes)>)>,
+    /// `Some` under a Byzantine protocol.
+    pub(crate) keys: Option<Keys>,
+    pub(crate) tracing: Option<Tracing>,
+    /// The first voters, as the settings name them.
+    pub(crate) voters: Vec<NodeId>,
+    /// The longest election timeout.
+    pub(crate) patience: Duration,
+    /// The bytes of log after which the loop asks for a snapshot.
+    pub(crate) log_limit: Option<u64>,
+}
+
+/// A running node. It dereferences to its [`Handle`]. Dropping it kills it.
+#[derive(Debug)]
+pub struct Node {
+    handle: Handle,
+    task: JoinHandle<()>,
+    written: watch::Receiver<Written>,
+    broken: watch::Receiver<Option<String>>,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Deref for Node {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.handle
+    }
+}
+
+impl Node {
+    /// Starts a Raft node from its store. [`Daemon`](crate::Daemon) starts a node of any protocol from a configuration.
+    ///
+    /// # Errors
+    /// The settings make no sense, or the store cannot be read or is another node's.
+    pub fn start(settings: NodeSettings, store: impl Store<HardState>) -> Result<Self, StartError> {
+        Self::start_with(settings, store, NoHooks)
+    }
+
+    /// Starts a Raft node with hooks.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(
+        settings: NodeSettings,
+        mut store: impl Store<HardState>,
+        hooks: impl Hooks,
+    ) -> Result<Self, StartError> {
+        settings.config.validate()?;
+        let image = store.open()?;
+        let patience = Duration::from_micros(settings.config.election_timeout.1.0);
+        let voters = settings.config.voters.clone();
+        let extras = Extras {
+            hooks: Box::new(hooks),
+            peers: None,
+            keys: None,
+            tracing: None,
+            voters,
+            patience,
+            log_limit: None,
+        };
+        Self::launch::<Raft>(settings, store, &image, extras)
+    }
+
+    /// Starts a node from the image that its store gave when it was opened.
+    pub(crate) fn launch<P: Native>(
+        settings: NodeSettings<P::Config>,
+        store: impl Store<P::Hard>,
+        image: &DiskImage<P::Hard>,
+        extras: Extras,
+    ) -> Result<Self, StartError> {
+        let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
+        let Extras { mut hooks, peers, keys, tracing, voters, patience, log_limit } = extras;
+        image.belongs_to(cluster, node).map_err(StoreError::from)?;
+        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members)).unzip();
+        let mut executor =
+            Recorded::<P, _>::start(&config, node, image, seed, clock, verifier, relay.is_some() && peers.is_none());
+        if let Some(why) = other_members(image, &voters) {
+            tracing::warn!("{why}");
+            hooks.on_settings_differ(&why);
+            executor.tell(Body::ConditionChanged { text: why });
+        }
+        let disk = store.disk();
+        let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
+        let (peers, packets) = peers.unzip();
+        let (control, controls) = mpsc::channel(CONTROL_QUEUE);
+        let (made, snapshots) = mpsc::unbounded_channel();
+        let event_loop = EventLoop {
+            node,
+            clock,
+            gateway: gateway::Gateway::new(node, seed),
+            monitor: Monitor::new(hooks, clock, tracing, seed),
+            applied: watch::Sender::new(executor.applied()),
+            broken: watch::Sender::new(None),
+            executor,
+            signer,
+            relay: relay.map(|address| relay::Relay::new(Link::keep(address, seed))),
+            peers,
+            writer,
+            disk,
+            made,
+            patience,
+            log_limit,
+            work: event_loop::Work::default(),
+        };
+        let (handle, broken) =
+            (Handle { control, applied: event_loop.applied.subscribe() }, event_loop.broken.subscribe());
+        let task = tokio::spawn(event_loop.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
+        Ok(Self { handle, task, written, broken })
+    }
+
+    /// Kills the node. Once this returns, nothing of it runs and its store is free. A write that has begun finishes.
+    pub async fn kill(mut self) {
+        self.task.abort();
+        self.ended().await;
+    }
+
+    /// Ends the node in order. A leader hands over first, for at most the longest election timeout. All writes are
+    /// durable once this returns.
+    pub async fn stop(mut self) {
+        // It may have ended already.
+        let _ = self.handle.control.send(Control::Stop).await;
+        self.ended().await;
+    }
+
+    async fn ended(&mut self) {
+        let _ = (&mut self.task).await;
+        while self.written.changed().await.is_ok() {}
+    }
+
+    /// Waits until an invariant or the store breaks, and returns what broke. The node takes no more requests then.
+    pub async fn failure(&self) -> String {
+        let mut broken = self.broken.clone();
+        let fact = broken.wait_for(Option::is_some).await.ok().and_then(|fact| fact.clone());
+        fact.unwrap_or_else(|| "the event loop ended".into())
+    }
+}
+
+/// What to say where the settings name other voters than those that the store was made with.
+fn other_members<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
+    let first = image.first_members().filter(|first| first.voters != named)?;
+    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    Some(format!(
+        "the settings name the voters {}, and the store was made with {}: the store counts; to change members, ask the \
+         leader",
+        list(named),
+        list(&first.voters)
+    ))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! Counters, spans and log lines of a running node.
+//!
+//! The monitor compares each status with the one before. It decides nothing, and drops a span if the exporter lags.
+//! `quorumscope open` reads the log's messages; `lab/story/src/logs/quorumscope.rs` lists them.
+
+use quorumscope_core::protocols::hybrid::Phase;
+use quorumscope_core::record::{Detail, NodeStatus, Role};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{LogIndex, Mono, Term};
+use tokio::sync::mpsc;
+
+use crate::node::gateway::Finished;
+use crate::node::hooks::Hooks;
+use crate::node::observed::{Counters, Elections, Span};
+use crate::os::clock::Clock;
+
+/// Where spans go, and one in how many commands gets them.
+pub(crate) type Tracing = (mpsc::Sender<Span>, u64);
+
+pub(crate) struct Monitor {
+    pub(crate) counters: Counters,
+    /// The last status.
+    pub(crate) status: NodeStatus,
+    hooks: Box<dyn Hooks>,
+    clock: Clock,
+    tracing: Option<Tracing>,
+    rng: Rng,
+    is_byzantine: bool,
+    /// When its candidacy began.
+    campaigns_since: Option<Mono>,
+    elections: Elections,
+}
+
+impl Monitor {
+    pub(crate) fn new(hooks: Box<dyn Hooks>, clock: Clock, tracing: Option<Tracing>, seed: u64) -> Self {
+        Self {
+            counters: Counters::default(),
+            status: NodeStatus::default(),
+            hooks,
+            clock,
+            tracing,
+            rng: Rng::new(seed, 0x5a),
+            is_byzantine: false,
+            campaigns_since: None,
+            elections: Elections::default(),
+        }
+    }
+
+    /// Takes the node's status after some steps.
+    pub(crate) fn look(&mut self, now: Mono, status: NodeStatus) {
+        let before = std::mem::replace(&mut self.status, status);
+        let NodeStatus { role, term, leader, commit, applied, .. } = self.status;
+        self.is_byzantine = matches!(self.detail(), Some(Detail::Pbft(_) | Detail::HotStuff(_) | Detail::Hybrid(_)));
+        // HotStuff changes its leader with every block.
+        let is_news = !matches!(self.detail(), Some(Detail::HotStuff(_)));
+        if (before.role, before.term) != (role, term) {
+            self.hooks.on_state(role, term);
+            if is_news {
+                if (before.role, before.term) == (Role::Leader, term) {
+                    tracing::warn!(term = term.0, "stepped down");
+                }
+                tracing::info!(term = term.0, was = before.role.name(), "became {}", role.name());
+                self.on_role(now, role, term);
+            }
+        }
+        if before.leader != leader {
+            self.hooks.on_leader(leader, term);
+            if let (None, Some(lost), true) = (leader, before.leader, is_news) {
+                tracing::warn!(leader = %lost, term = term.0, "lost the leader");
+            }
+        }
+        if let (Some(leader), true) = (self.elections.count(&mut self.counters, role, term, leader), is_news) {
+            tracing::info!(%leader, term = term.0, "knows a leader");
+        }
+        if before.commit < commit {
+            self.hooks.on_commit(before.commit, commit);
+        }
+        if before.applied < applied {
+            self.hooks.on_apply(before.applied, applied);
+        }
+        self.look_at_threat(now, before.detail.as_deref());
+    }
+
+    fn detail(&self) -> Option<&Detail> {
+        self.status.detail.as_deref()
+    }
+
+    fn on_role(&mut self, now: Mono, role: Role, term: Term) {
+        if matches!(role, Role::PreCandidate | Role::Candidate) {
+            self.campaigns_since.get_or_insert(now);
+        } else if let Some(since) = self.campaigns_since.take() {
+            self.root("consensus.raft.election", (since, now), role == Role::Leader, &[("consensus.term", term.0)]);
+        }
+    }
+
+    fn look_at_threat(&mut self, now: Mono, before: Option<&Detail>) {
+        let (Some(Detail::Hybrid(before)), Some(Detail::Hybrid(after))) = (before, self.detail()) else { return };
+        let (phase, threat, changed) = (after.phase, after.threat, before.threat != after.threat);
+        if before.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
+            self.counters.switches += 1;
+            tracing::warn!(?phase, "switched protocol");
+        }
+        if changed {
+            tracing::warn!(?threat, "the threat level changed");
+            let level = [("consensus.threat_level", threat as u64)];
+            self.root("consensus.hybrid.threat_detection", (now, now), true, &level);
+        }
+    }
+
+    /// Counts a request. `applying` is the time that the state machine took for its batch.
+    pub(crate) fn on_finished(&mut self, now: Mono, finished: Finished, applying: (Mono, Mono)) {
+        let (since, index) = match finished {
+            Finished::Committed { since, index } => (since, index),
+            Finished::Read => return self.counters.reads += 1,
+            Finished::Refused => return self.counters.rejected += 1,
+            Finished::Other => return,
+        };
+        self.counters.on_committed((now - since).0);
+        if self.tracing.as_ref().is_some_and(|(_, one_in)| (self.counters.committed - 1).is_multiple_of(*one_in)) {
+            let place = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
+            let trace = self.root("consensus.propose", (since, now), true, &place);
+            let ordering = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
+            self.span(ordering, (trace, false), (since, applying.0.max(since)), true, &place);
+            self.span("consensus.replication.apply", (trace, false), applying, true, &place);
+        }
+    }
+
+    /// Counts a snapshot that the node made, or restored.
+    pub(crate) fn on_snapshot(&mut self, made: bool, time: (Mono, Mono), index: LogIndex, bytes: u64) {
+        self.counters.snapshots += 1;
+        let (name, deed) =
+            if made { ("consensus.raft.snapshot", "made") } else { ("consensus.replication.snapshot", "restored") };
+        tracing::info!(index = index.0, bytes, took_ms = (time.1 - time.0).0 / 1_000, "{deed} a snapshot");
+        self.root(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
+    }
+
+    fn root(&mut self, name: &'static str, time: (Mono, Mono), ok: bool, attributes: &[(&'static str, u64)]) -> u64 {
+        let trace = self.rng.bits().max(1);
+        self.span(name, (trace, true), time, ok, attributes);
+        trace
+    }
+
+    fn span(
+        &self,
+        name: &'static str,
+        (trace, is_root): (u64, bool),
+        (start, end): (Mono, Mono),
+        ok: bool,
+        attributes: &[(&'static str, u64)],
+    ) {
+        let Some((spans, _)) = &self.tracing else { return };
+        let unix_us = (self.clock.unix_us(start), self.clock.unix_us(end));
+        drop(spans.try_send(Span { name, trace, is_root, unix_us, ok, attributes: attributes.to_vec() }));
+    }
+}

@@ -1,0 +1,219 @@
+//! The settings of each protocol, the store and the API, from a node's configuration.
+//!
+//! The core's defaults suit a simulation. A server has larger batches, chunks and logs.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::crypto::{Ed25519Signer, Identity as Signs};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::{self, AllOn, Snapshots};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::replica::pool::Limits;
+use quorumscope_core::types::Span;
+use quorumscope_core::wire::{self, Hello};
+use tokio::net::{TcpListener, TcpSocket};
+
+use super::DaemonError;
+use crate::net::link::Address;
+use crate::node::STATE_QUOTA_BYTES;
+use crate::node::signatures::{Keys, OwnKey};
+use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::{DiskSettings, Identity};
+
+/// A node makes a snapshot after this many entries, or this many bytes of them.
+const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
+
+/// The log keeps this many entries before a snapshot, of any size: 32 MiB at most. Followers also catch up while the
+/// snapshot is being made.
+const RETAINED_ENTRIES: u32 = 64;
+
+const CHUNK_BYTES: u32 = 1 << 20;
+
+/// The largest value of the API fits, with its key and its session.
+const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
+
+/// Batches between two checkpoints. All replicas need the same interval, so no file sets it.
+const CHECKPOINT_INTERVAL: u32 = 128;
+
+/// Requests in one batch of a Byzantine protocol.
+const BATCH_REQUESTS: u32 = 1_024;
+
+/// The relay's only room.
+pub const ROOM: &str = "main";
+
+fn span(duration: Duration) -> Span {
+    Span(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+}
+
+fn bounded(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+/// The profile's settings, with the configuration's timeouts.
+fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
+    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
+    if let Some(shortest) = config.consensus.election_timeout.map(span) {
+        raft.election_timeout = (shortest, Span(shortest.0.saturating_mul(2)));
+        raft.heartbeat = Span(shortest.0 / 3);
+    }
+    raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, span);
+    raft
+}
+
+pub(crate) fn patience(config: &NodeConfig) -> Duration {
+    Duration::from_micros(timed(config).election_timeout.1.0)
+}
+
+/// The bytes of log after which the event loop asks for a snapshot, because the protocol counts only entries.
+pub(crate) fn log_limit(config: &NodeConfig) -> Option<u64> {
+    let bytes = snapshots(config).threshold_bytes.into();
+    (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
+}
+
+fn snapshots(config: &NodeConfig) -> Snapshots {
+    let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
+    Snapshots {
+        threshold,
+        threshold_bytes: bounded(config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1)),
+        interval: Span(0),
+        retained_entries: RETAINED_ENTRIES.min(threshold / 4),
+        chunk_bytes: CHUNK_BYTES,
+        max_bytes: 2 * STATE_QUOTA_BYTES,
+    }
+}
+
+pub(crate) fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, DaemonError> {
+    let members = &config.cluster.members;
+    let zone = |name: &str| members.iter().position(|member| member.zone.as_deref() == Some(name));
+    let zones = members.iter().filter_map(|member| Some((member.id, bounded(zone(member.zone.as_deref()?)? as u64))));
+    let mut zones: Vec<_> = zones.collect();
+    zones.sort_unstable();
+    let raft = raft::Config {
+        snapshots: snapshots(config),
+        zones,
+        max_entries_per_append: 1_024,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        ..timed(config)
+    };
+    raft.validate().map_err(DaemonError::input)?;
+    Ok(raft)
+}
+
+pub(crate) fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, DaemonError> {
+    let (raft::Config { voters, election_timeout, heartbeat, .. }, snapshots) = (timed(config), snapshots(config));
+    let settings = paxos::Settings {
+        election_timeout,
+        heartbeat,
+        window: 128,
+        max_queued: 4_096,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        snapshot_threshold: snapshots.threshold,
+        retained_entries: snapshots.retained_entries,
+        chunk_bytes: CHUNK_BYTES,
+        max_snapshot_bytes: snapshots.max_bytes,
+    };
+    settings.validate().map_err(DaemonError::input)?;
+    Ok(paxos::Config { voters, settings, rules: AllOn })
+}
+
+fn keys(config: &NodeConfig) -> Result<(Arc<OwnKey>, Keys), DaemonError> {
+    let members: Vec<_> = config.cluster.members.iter().map(|member| (member.id, member.key)).collect();
+    let keys = Keys::new(config.node.id, config.secret(), &members).map_err(DaemonError::input)?;
+    Ok((Arc::new(OwnKey::new(config.cluster.id, Arc::clone(&keys.own))), keys))
+}
+
+fn limits() -> Limits {
+    Limits { request_bytes: MAX_ENTRY_BYTES, ..Limits::default() }
+}
+
+/// A request may wait one and a half of the longest election timeouts before its replica suspects the primary.
+fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
+    let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
+    pbft::Settings {
+        max_batch_requests: BATCH_REQUESTS,
+        pipeline: 2,
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        window: 4 * CHECKPOINT_INTERVAL,
+        request_timeout: (Span(longest.0.saturating_mul(3) / 2), Span(longest.0.saturating_mul(32))),
+        retransmit: Span(heartbeat.0.saturating_mul(2)),
+        limits: limits(),
+        chunk_bytes: CHUNK_BYTES,
+        max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
+        ..pbft::Settings::new(config.cluster.id, voters)
+    }
+}
+
+pub(crate) fn pbft(config: &NodeConfig) -> Result<(pbft::Config<AllOn>, Keys), DaemonError> {
+    let (own, keys) = keys(config)?;
+    Ok((pbft::Config::new(pbft_settings(config), AllOn, own).map_err(DaemonError::input)?, keys))
+}
+
+pub(crate) fn hybrid(config: &NodeConfig) -> Result<(hybrid::Config<AllOn>, Keys), DaemonError> {
+    let (own, keys) = keys(config)?;
+    let settings = hybrid::Settings { bft: pbft_settings(config), threat: Default::default() };
+    Ok((hybrid::Config::new(settings, AllOn, own).map_err(DaemonError::input)?, keys))
+}
+
+pub(crate) fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, Keys), DaemonError> {
+    let (own, keys) = keys(config)?;
+    let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
+    let settings = hotstuff::Settings {
+        view_timeout: longest,
+        max_view_timeout: Span(longest.0.saturating_mul(16)),
+        fetch_retry: shortest,
+        max_batch_requests: BATCH_REQUESTS,
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        max_blocks: 16 * CHECKPOINT_INTERVAL,
+        // Blocks hold up to 1 MiB, and a link carries up to 8 MiB at once.
+        max_blocks_per_answer: 6,
+        chunk_bytes: CHUNK_BYTES,
+        max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
+        pool: limits(),
+        ..hotstuff::Settings::default()
+    };
+    let hotstuff = hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, own, AllOn) };
+    hotstuff.validate().map_err(DaemonError::input)?;
+    Ok((hotstuff, keys))
+}
+
+/// The members with which the cluster began.
+pub(crate) fn first_members(config: &NodeConfig) -> Membership {
+    let observers = config.cluster.with_role(Role::Observer);
+    Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
+}
+
+pub(crate) fn disk(config: &NodeConfig) -> DiskSettings {
+    let (cluster, node) = (config.cluster.id, config.node.id);
+    let key = Ed25519Signer::new(Signs::Node(node), config.secret()).public_key().0;
+    let identity = Identity { cluster, node, key, protocol: config.cluster.protocol.name().into() };
+    let usual = DiskSettings::new(&config.node.data, identity);
+    DiskSettings {
+        segment_bytes: config.node.segment_bytes.unwrap_or(usual.segment_bytes),
+        max_format: config.node.max_format.unwrap_or(usual.max_format),
+        ..usual
+    }
+}
+
+pub(crate) fn relay(config: &NodeConfig) -> Result<Option<Address>, DaemonError> {
+    let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
+    let unreadable = |error| DaemonError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
+    let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
+    let hello =
+        Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
+    Ok(Some(Address { url: url.clone(), hello }))
+}
+
+/// Binds the API's address. The default backlog is too short for a thousand clients that connect at once.
+pub(crate) fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), DaemonError> {
+    let address = config.node.listen_api;
+    let bind = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        let listener = socket.listen(4_096)?;
+        listener.local_addr().map(|bound| (listener, bound))
+    };
+    bind().map_err(|error| DaemonError::Listen(address, error))
+}

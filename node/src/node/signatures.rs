@@ -1,0 +1,173 @@
+//! The keys of a node under a Byzantine protocol.
+//!
+//! A node signs its own statements, and the requests of its REST clients. So a client trusts the node that it asks, and
+//! every member may submit requests. No client can sign as the operator.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::{
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Identity, KeyError, PublicKey, Signature, Signer, Statement,
+    Verifier,
+};
+use quorumscope_core::replica::{Reply, Signers, session};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
+
+use crate::node::gateway::home;
+use crate::os::clock::thread_time;
+
+/// The processor time that this process has spent on signing and verifying.
+static SPENT_NS: AtomicU64 = AtomicU64::new(0);
+
+/// The processor time spent on signatures since the process started.
+pub(crate) fn time_spent() -> Duration {
+    Duration::from_nanos(SPENT_NS.load(Ordering::Relaxed))
+}
+
+fn timed<T>(work: impl FnOnce() -> T) -> T {
+    let (start, result) = (thread_time(), work());
+    SPENT_NS.fetch_add(thread_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
+    result
+}
+
+/// A signer that counts its processor time.
+#[derive(Debug)]
+struct Timed(Ed25519Signer);
+
+impl Signer for Timed {
+    fn identity(&self) -> Identity {
+        self.0.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        timed(|| self.0.sign(statement))
+    }
+}
+
+/// The key that a replica signs with. It leaves replies unsigned, because they never leave the process.
+///
+/// Each replica would sign a reply to each request, which costs more than ordering the request.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnKey {
+    signer: Arc<dyn Signer>,
+    /// The bytes with which the statement of every reply begins.
+    reply_prefix: Vec<u8>,
+}
+
+const UNSIGNED: Signature = Signature([0; 64]);
+
+impl OwnKey {
+    pub(crate) fn new(cluster: u64, signer: Arc<dyn Signer>) -> Self {
+        let header = Statement::new(&session(cluster), 0).bytes().len();
+        Self {
+            signer,
+            reply_prefix: any_reply().claim(cluster).statement.bytes().iter().take(header).copied().collect(),
+        }
+    }
+}
+
+fn any_reply() -> Reply {
+    let (by, view, client, number, index) = (NodeId(1), Term(0), ClientId(1), RequestNumber(1), LogIndex(1));
+    Reply { by, view, client, number, index, batch: Hash256::ZERO, result: Bytes::new(), signature: UNSIGNED }
+}
+
+impl Signer for OwnKey {
+    fn identity(&self) -> Identity {
+        self.signer.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        if statement.bytes().starts_with(&self.reply_prefix) { UNSIGNED } else { self.signer.sign(statement) }
+    }
+}
+
+impl Signers for OwnKey {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        (self.identity() == Identity::Node(node)).then(|| Arc::new(self.clone()) as _)
+    }
+}
+
+/// Signs for one node, and verifies the signatures of all.
+#[derive(Debug)]
+pub(crate) struct Keys {
+    pub(crate) own: Arc<dyn Signer>,
+    pub(crate) members: Arc<dyn Verifier>,
+}
+
+impl Keys {
+    pub(crate) fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
+        let mut ring = Ed25519Ring::default();
+        keys.iter().try_for_each(|(node, key)| ring.register(Identity::Node(*node), *key))?;
+        Ok(Self {
+            own: Arc::new(Timed(Ed25519Signer::new(Identity::Node(node), secret))),
+            members: Arc::new(Members { ring, nodes: keys.iter().map(|(node, _)| *node).collect() }),
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Members {
+    ring: Ed25519Ring,
+    nodes: Vec<NodeId>,
+}
+
+impl Verifier for Members {
+    /// A client's requests usually carry the signature of the node that opened its session. A retry may carry another.
+    fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
+        let home_of = |claim: &Claim| match claim.by {
+            Identity::Client(client) => home(client),
+            Identity::Node(_) => None,
+        };
+        let by = |node: NodeId, claim: &Claim| Claim { by: Identity::Node(node), ..claim.clone() };
+        let usual = |claim: &Claim| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
+        let verify = |claims: &[Claim]| timed(|| self.ring.verify(claims));
+        if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
+            return Ok(());
+        }
+        let holds = |claim: &&Claim| match home_of(claim) {
+            Some(_) => self.nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
+            None => verify(std::slice::from_ref(claim)).is_ok(),
+        };
+        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::client::request::Bundle;
+    use quorumscope_core::entry::Proposal;
+
+    use super::*;
+    use crate::node::gateway::client_of;
+
+    #[test]
+    fn a_replica_signs_requests_and_no_reply() {
+        let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
+        let own = OwnKey::new(9, signer.clone());
+        assert_eq!(Reply { index: LogIndex(7), ..any_reply() }.signed(9, &own).signature, UNSIGNED);
+        let request = || [Proposal::open_session(ClientId(1), RequestNumber(1))].into_iter().collect();
+        assert_eq!(Bundle::signed(9, request(), &own), Bundle::signed(9, request(), &*signer));
+    }
+
+    #[test]
+    fn members_sign_for_sessions_and_for_no_other_client() {
+        let signer = |number: u8| Ed25519Signer::new(Identity::Node(NodeId(number.into())), [number; 32]);
+        let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
+        let keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
+        let session = client_of(NodeId(1), 7);
+        let n1 = ClientId(ClientId::NODES | 1);
+        for (client, by, holds) in [
+            (session, 1, true),
+            (session, 2, true),
+            (session, 3, false),
+            (ClientId::OPERATOR, 1, false),
+            (n1, 2, false),
+        ] {
+            let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
+            let bundle = Bundle::signed(9, proposals, &signer(by));
+            assert_eq!(keys.members.verify(&[bundle.claim(9)]).is_ok(), holds, "{client} by n{by}");
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! An operator's requests: members, leadership, snapshots, backups, the disk format and faults.
+//!
+//! The event loop answers when it starts a change. These handlers then watch the node's status until the change is
+//! complete, so that a script can run the next step at once.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::protocol::{ChangeRefusal, OperatorAnswer, Role, TransferRefusal};
+use quorumscope_core::types::NodeId;
+use serde::{Deserialize, Deserializer};
+use serde_json::json;
+
+use super::body::{self, Response};
+use super::problem::Problem;
+use super::route::Admin;
+use super::{Api, Context, auth, status};
+use crate::net::peers::Peers;
+use crate::node::observed::Observed;
+use crate::node::propose::ProposeError;
+use crate::setup::config::NodeConfig;
+use crate::setup::token::{Capability, Operation};
+use crate::storage::disk::{Disk, DiskFaults};
+
+/// How often a handler looks whether its change is complete.
+const POLL: Duration = Duration::from_millis(10);
+
+/// Copying a large state takes longer than a request may.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The longest delay that a fault may add to a sync.
+const MAX_DISK_DELAY_MS: u64 = 60_000;
+
+/// A valid body of `PUT /faults`.
+pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
+
+/// A node, written `n1`.
+pub(super) struct Named(pub(super) NodeId);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Members {
+    add: Vec<Named>,
+    promote: Vec<Named>,
+    remove: Vec<Named>,
+    observe: Vec<Named>,
+    demote: Vec<Named>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Transfer {
+    to: Named,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Format {
+    level: u8,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Faults {
+    cut: Vec<Named>,
+    disk_delay_ms: u64,
+    disk_hangs: bool,
+    disk_full: bool,
+}
+
+impl<'de> Deserialize<'de> for Named {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
+fn ids(named: &[Named]) -> Vec<NodeId> {
+    named.iter().map(|named| named.0).collect()
+}
+
+impl Api {
+    pub(super) async fn administer(&self, by: &Capability, route: Admin, body: Incoming) -> Result<Response, Problem> {
+        auth::permit(by, Operation::Admin, "")?;
+        let answer = match route {
+            Admin::Members => self.change(self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?).await,
+            Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
+            Admin::Snapshot => self.snapshot().await,
+            Admin::Backup => self.backup().await,
+            Admin::Format => self.format(self.read_json(body, r#"{"level":2}"#).await?).await,
+            Admin::Faults => {
+                let Context { config, peers, disk, .. } = &self.context;
+                inject(config, peers, std::slice::from_ref(disk), &self.read_json(body, FAULTS).await?)
+            }
+        };
+        let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
+        tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
+        answer
+    }
+
+    async fn change(&self, asked: Members) -> Result<Response, Problem> {
+        let change = MembershipChange {
+            add: ids(&asked.add),
+            promote: ids(&asked.promote),
+            remove: ids(&asked.remove),
+            observe: ids(&asked.observe),
+            demote: ids(&asked.demote),
+            edge: Vec::new(),
+        };
+        let index = match self.in_time(self.context.node.change_members(change.clone())).await? {
+            Some(OperatorAnswer::ChangeAccepted { index, .. }) => index,
+            Some(OperatorAnswer::ChangeRefused(refusal)) => return Err(refused(refusal)),
+            _ => return Err(self.not_taken("membership changes").await),
+        };
+        let now = self.until(|now| now.status.applied >= index && !now.members.is_joint()).await?;
+        if !holds(&now.members, &change) {
+            // Another leader overwrote the entry here, or a later change undid it.
+            return Err(ProposeError::LeadershipLost.into());
+        }
+        let mut answer = status::members(&now.members);
+        answer["index"] = index.0.into();
+        Ok(body::json(&answer))
+    }
+
+    async fn transfer(&self, Transfer { to: Named(to) }: Transfer) -> Result<Response, Problem> {
+        let refusal = match self.in_time(self.context.node.transfer(to)).await? {
+            Some(OperatorAnswer::TransferBegan { .. }) => None,
+            Some(OperatorAnswer::TransferRefused(refusal)) => Some(refusal),
+            _ => return Err(self.not_taken("leadership transfers").await),
+        };
+        match refusal {
+            None | Some(TransferRefusal::LeadsAlready) => {}
+            Some(TransferRefusal::NotLeader) => return Err(Problem::not_leader(self.observe().await?.status.leader)),
+            Some(TransferRefusal::NotAVoter) => {
+                return Err(Problem::conflict("refused", format!("{to} is not a voter; choose a voter")));
+            }
+            Some(TransferRefusal::UnderWay(other)) if other == to => {}
+            Some(TransferRefusal::UnderWay(other)) => {
+                return Err(Problem::conflict(
+                    "refused",
+                    format!("a transfer to {other} is under way; try again later"),
+                ));
+            }
+        }
+        let now = self.until(|now| now.status.leader == Some(to)).await?;
+        Ok(body::json(&json!({ "leader": to.to_string(), "term": now.status.term })))
+    }
+
+    async fn snapshot(&self) -> Result<Response, Problem> {
+        self.require_crash_tolerant("snapshots on request; it takes them at its checkpoints")?;
+        let applied = self.observe().await?.status.applied;
+        if !self.in_time(self.context.node.take_snapshot()).await? {
+            return Err(Problem::stopped());
+        }
+        let now = self.until(|now| now.snapshot_index >= applied).await?;
+        Ok(body::json(&json!({ "index": now.snapshot_index, "bytes": now.snapshot_bytes })))
+    }
+
+    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    async fn backup(&self) -> Result<Response, Problem> {
+        self.require_crash_tolerant("backups")?;
+        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
+        let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
+        let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
+        let protocol = self.context.config.cluster.protocol;
+        let encode = move || body::guarded(crate::setup::backup::encode(protocol, &snapshot), permit);
+        let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;
+        Ok(body::full("application/octet-stream", bytes))
+    }
+
+    async fn format(&self, Format { level }: Format) -> Result<Response, Problem> {
+        let (now, config) = (self.observe().await?, &self.context.config);
+        if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
+            return Err(Problem::not_leader(now.status.leader));
+        }
+        let refuse = |detail: String| Err(Problem::conflict("refused", detail));
+        let current = self.context.disk.usage().format;
+        if level < current {
+            return refuse(format!("the cluster uses format {current}, and a format cannot be lowered"));
+        }
+        let peers = self.context.peers.list();
+        for member in now.members.members() {
+            let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
+                _ if member == config.node.id => config.offered_format(),
+                Some(peer) => peer.max_format.unwrap_or(current),
+                None => return refuse(format!("{member} is not connected; start it or remove it first")),
+            };
+            if offered < level {
+                return refuse(format!("{member} supports formats up to {offered}; upgrade it first"));
+            }
+        }
+        let executed = self.in_time(self.context.node.raise_format(level)).await??;
+        Ok(body::json(&json!({ "index": executed.index, "level": level })))
+    }
+
+    async fn until(&self, done: impl Fn(&Observed) -> bool) -> Result<Observed, Problem> {
+        self.in_time(async {
+            loop {
+                let now = self.context.node.observe().await.ok_or(ProposeError::Stopped)?;
+                if done(&now) {
+                    return Ok(now);
+                }
+                tokio::time::sleep(POLL).await;
+            }
+        })
+        .await?
+    }
+
+    fn require_crash_tolerant(&self, feature: &str) -> Result<(), Problem> {
+        if self.context.config.cluster.protocol.is_byzantine() { Err(self.unsupported(feature)) } else { Ok(()) }
+    }
+
+    /// The event loop gave no answer: it has stopped, or the protocol lacks the feature.
+    async fn not_taken(&self, feature: &str) -> Problem {
+        match self.observe().await {
+            Ok(now) if now.broken.is_none() => self.unsupported(feature),
+            _ => Problem::stopped(),
+        }
+    }
+
+    fn unsupported(&self, feature: &str) -> Problem {
+        Problem::conflict("unsupported", format!("a {} node has no {feature}", self.context.config.cluster.protocol))
+    }
+}
+
+pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: &Faults) -> Result<Response, Problem> {
+    if !config.node.allow_faults {
+        return Err(Problem::forbidden("this node takes no faults; set node.allow_faults on a test cluster"));
+    }
+    let Faults { disk_delay_ms, disk_hangs, disk_full, .. } = *asked;
+    if disk_delay_ms > MAX_DISK_DELAY_MS {
+        return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
+    }
+    let (cut, delay) = (ids(&asked.cut), Duration::from_millis(disk_delay_ms));
+    peers.set_cut(&cut);
+    disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
+    let cut = status::names(&cut);
+    let faults =
+        json!({ "cut": cut, "disk_delay_ms": disk_delay_ms, "disk_hangs": disk_hangs, "disk_full": disk_full });
+    Ok(body::json(&faults))
+}
+
+fn refused(refusal: ChangeRefusal) -> Problem {
+    match refusal {
+        ChangeRefusal::NotLeader { leader } => Problem::not_leader(leader),
+        ChangeRefusal::Pending { .. } => Problem::unavailable("not-yet", "another change is under way; try again"),
+        ChangeRefusal::NothingCommittedInTerm => Problem::unavailable("not-yet", "the leader is new; try again"),
+        ChangeRefusal::NotCaughtUp(node) => {
+            Problem::unavailable("not-yet", format!("{node} has not caught up; check that it runs, and try again"))
+        }
+        ChangeRefusal::Invalid(invalid) => Problem::conflict("refused", invalid.to_string()),
+    }
+}
+
+fn holds(members: &Membership, change: &MembershipChange) -> bool {
+    change.add.iter().all(|node| members.contains(*node))
+        && change.promote.iter().all(|node| members.is_voter(*node))
+        && change.remove.iter().all(|node| !members.contains(*node))
+        && change.observe.iter().all(|node| members.is_observer(*node))
+        && change.demote.iter().all(|node| !members.is_voter(*node))
+}

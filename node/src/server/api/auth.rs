@@ -1,0 +1,137 @@
+//! Finds out what a client may do, from its token or its signature.
+//!
+//! A token costs one signature check on first use and a hash lookup afterwards. A signature covers the cluster, the
+//! session, the request number and the body, so the cluster applies a replayed proposal once.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use hyper::header::{AUTHORIZATION, HeaderMap};
+use hyper::http::request::Parts;
+use quorumscope_core::crypto::Signature;
+
+use super::problem::Problem;
+use super::{Api, kv};
+use crate::node::handle::InSession;
+use crate::os::clock::unix_now_us;
+use crate::setup::config::{NodeConfig, Signer};
+use crate::setup::keys;
+use crate::setup::token::{Capability, Operation, TokenError};
+
+/// Verified tokens that a node remembers. A full cache starts again.
+const CACHED_TOKENS: usize = 1_024;
+
+/// A signed request for a session holds this long, in either direction. A replay only opens another empty session.
+const SIGNED_AT_TOLERANCE_S: u64 = 60;
+
+/// Verified tokens. The map's hash is keyed, so the time of a lookup tells nothing about other tokens.
+#[derive(Default)]
+pub(super) struct Tokens(Mutex<HashMap<Box<[u8]>, Arc<Capability>>>);
+
+/// A signature that is not checked yet.
+pub(super) struct Signed<'a> {
+    cluster: u64,
+    signer: &'a Signer,
+    signature: Signature,
+}
+
+impl Api {
+    pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+        self.tokens.authenticate(&self.context.config, headers)
+    }
+}
+
+impl Tokens {
+    pub(super) fn authenticate(&self, config: &NodeConfig, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+        let value = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().split_at_checked("Bearer ".len()));
+        let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
+            return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
+        };
+        let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(capability) = tokens.get(token) {
+            return check_expiry(capability).map(|()| capability.clone());
+        }
+        let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
+        let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s());
+        let capability = Arc::new(verified?);
+        if tokens.len() >= CACHED_TOKENS {
+            tokens.clear();
+        }
+        tokens.insert(token.into(), capability.clone());
+        Ok(capability)
+    }
+}
+
+impl From<TokenError> for Problem {
+    fn from(error: TokenError) -> Self {
+        Self::unauthorized(error.to_string())
+    }
+}
+
+pub(super) fn check_expiry(capability: &Capability) -> Result<(), Problem> {
+    if now_s() < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
+}
+
+pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
+    if capability.allows(operation, key) {
+        return Ok(());
+    }
+    let scope = if capability.operations.contains(&operation) { " on this key" } else { "" };
+    Err(Problem::forbidden(format!("this client may not use {}{scope}", operation.name())))
+}
+
+/// The bytes that a signer signs for `POST /raft/propose`.
+#[must_use]
+pub fn proposal_message(cluster: u64, place: InSession, body: &[u8]) -> Vec<u8> {
+    let (session, number, acknowledged) = (kv::session_name(place.session), place.number.0, place.acknowledged.0);
+    let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
+    [head.as_bytes(), body].concat()
+}
+
+/// The bytes that a signer signs for `POST /sessions`, at this second of unix time.
+#[must_use]
+pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
+    format!("quorumscope session 1\n{cluster:016x}\n{unix_s}\n").into_bytes()
+}
+
+impl<'a> Signed<'a> {
+    /// Reads the header `Signed-By: SUBJECT:SIGNATURE`, if the request has it.
+    pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
+        let Some(value) = head.headers.get("signed-by") else { return Ok(None) };
+        let read = || {
+            let (subject, signature) = str::from_utf8(value.as_bytes()).ok()?.rsplit_once(':')?;
+            let signer = config.federation.security.signers.iter().find(|signer| signer.subject == subject)?;
+            let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
+            Some(Self { cluster: config.cluster.id, signer, signature })
+        };
+        read().map(Some).ok_or_else(refusal)
+    }
+
+    /// Returns what the signer may do.
+    pub(super) fn verify_proposal(&self, place: Option<InSession>, body: &[u8]) -> Result<Capability, Problem> {
+        let place = place.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
+        self.verify(&proposal_message(self.cluster, place, body))?;
+        let Signer { subject, allow: operations, prefixes, .. } = self.signer.clone();
+        Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
+    }
+
+    pub(super) fn verify_opening(&self, signed_at: Option<u64>) -> Result<(), Problem> {
+        let recent = signed_at.filter(|at| at.abs_diff(now_s()) <= SIGNED_AT_TOLERANCE_S);
+        let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
+        self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))
+    }
+
+    fn verify(&self, message: &[u8]) -> Result<(), Problem> {
+        if keys::verify(&self.signer.key, message, &self.signature) { Ok(()) } else { Err(refusal()) }
+    }
+}
+
+fn refusal() -> Problem {
+    Problem::unauthorized("Signed-By must hold a signer of this cluster, a colon, and its signature of this request")
+}
+
+fn now_s() -> u64 {
+    unix_now_us() / 1_000_000
+}

@@ -1,0 +1,76 @@
+//! One HTTP/1.1 connection, for the client, the OTLP exporter and `quorumscope watch`.
+
+use std::io;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::HOST;
+use hyper::http::request::Builder;
+use hyper::{Response, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+use crate::setup::tls::{ServerName, TlsConnector};
+
+/// A connection to one base URL. Dropping it closes it.
+#[derive(Debug)]
+pub struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    host: String,
+    /// The base URL's own path, without a final slash.
+    prefix: String,
+}
+
+impl Connection {
+    /// An `https` URL needs `tls`. An error means that no request was sent.
+    pub async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
+        let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidInput, problem);
+        let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
+        let (tls, port) = match url.scheme_str() {
+            Some("http") => (None, 80),
+            Some("https") => {
+                (Some(tls.ok_or_else(|| invalid("https needs the certificate of the cluster's CA"))?), 443)
+            }
+            _ => return Err(invalid("a URL starts with http:// or https://")),
+        };
+        let authority = url.authority().ok_or_else(|| invalid("this URL has no host"))?;
+        let name = authority.host().trim_matches(['[', ']']);
+        let stream = TcpStream::connect((name, authority.port_u16().unwrap_or(port))).await?;
+        stream.set_nodelay(true)?;
+        let sender = match tls {
+            None => handshake(stream).await?,
+            Some(tls) => {
+                let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+                handshake(tls.connect(name, stream).await?).await?
+            }
+        };
+        Ok(Self { sender, host: authority.to_string(), prefix: url.path().trim_end_matches('/').to_owned() })
+    }
+
+    /// Whether the server has not closed it.
+    pub fn is_open(&self) -> bool {
+        !self.sender.is_closed()
+    }
+
+    /// Sends a request and reads an answer of at most `limit` bytes. After an error the request may have happened.
+    pub async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
+        let target = format!("{}{}", self.prefix, request.uri_ref().map(Uri::to_string).unwrap_or_default());
+        let request = request.uri(target).header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
+        self.sender.ready().await.map_err(io::Error::other)?;
+        let (head, body) = self.sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
+        let body = Limited::new(body, limit).collect().await.map_err(io::Error::other)?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+}
+
+async fn handshake<S>(stream: S) -> io::Result<SendRequest<Full<Bytes>>>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // The task ends when the sender is dropped. Its error also reaches the sender.
+    tokio::spawn(connection);
+    Ok(sender)
+}

@@ -1,0 +1,256 @@
+//! An operator's requests about programs and agents.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use quorumscope_federation::agent::{Wasm, is_name};
+use quorumscope_federation::cluster::{Agent, Cluster, Command, Mode, Role, Spec};
+use quorumscope_federation::join::Departure;
+use quorumscope_federation::types::{AgentId, Resources, decode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Api;
+use super::mailboxes::with_mailbox;
+use crate::groups::federation::{self, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
+use crate::server::api::admin::Named;
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+use crate::setup::config;
+use crate::setup::token::{Capability, Operation};
+
+/// The most agents of one request. Their command fits one entry.
+const MAX_COUNT: u32 = 2_048;
+
+/// Another node may lead the programs' group, so this node's replica gets a moment to learn of an upload.
+const PROGRAM_LOOKS: u32 = 50;
+const PROGRAM_PAUSE: Duration = Duration::from_millis(20);
+
+/// What a copy reserves unless the request says otherwise.
+const NEED: Resources = Resources { cpu_milli: 10, memory_mib: 16 };
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Spawn {
+    name: String,
+    program: String,
+    replicas: Option<u8>,
+    count: Option<u32>,
+    cpu_milli: Option<u32>,
+    memory_mib: Option<u32>,
+    zone: Option<String>,
+    #[serde(default)]
+    data: Vec<Named>,
+    #[serde(default)]
+    beside: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Migrate {
+    to: Option<String>,
+    stop_start: bool,
+}
+
+impl Api {
+    pub(super) async fn upload(&self, body: Incoming) -> Result<Response, Problem> {
+        let (program, _charge) = self.bodies.read(body, MAX_PROGRAM_BYTES, self.limits.stall).await?;
+        let (program, _turn) = (Bytes::from(program), self.compiler.acquire().await);
+        let copy = program.clone();
+        let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
+        let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
+        let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
+        if decode(&self.ask(PROGRAMS, Some(program)).await?) != Some(true) {
+            let detail =
+                format!("the cluster's {} MiB for programs are full; use a stored one", MAX_STORED_BYTES >> 20);
+            return Err(Problem::conflict("refused", detail));
+        }
+        Ok(body::json(&json!({ "program": name })))
+    }
+
+    pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
+        let asked: Spawn = self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
+        if !is_name(&asked.name) || number(&asked.name).is_some() {
+            let detail = "a name has 1 to 64 letters, digits, - and _, and is no id like a1 or g1; change it";
+            return Err(Problem::malformed(detail));
+        }
+        let names = match asked.count {
+            None => vec![asked.name],
+            Some(count @ 1..=MAX_COUNT) => (1..=count).map(|number| format!("{}-{number}", asked.name)).collect(),
+            Some(_) => return Err(Problem::malformed(format!("count must be from 1 to {MAX_COUNT}"))),
+        };
+        self.catch_up().await?;
+        self.await_program(&asked.program).await?;
+        let related = self.look(move |_, cluster| asked.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
+        let spec = Spec {
+            program: asked.program,
+            need: Resources {
+                cpu_milli: asked.cpu_milli.unwrap_or(NEED.cpu_milli),
+                memory_mib: asked.memory_mib.unwrap_or(NEED.memory_mib),
+            },
+            replicas: asked.replicas.unwrap_or(1),
+            zone: asked.zone.as_deref().map(config::zone),
+            data: asked.data.iter().map(|node| node.0).collect(),
+            related: related.await?,
+            ..Spec::default()
+        };
+        let hints = spec.clone();
+        self.look(move |_, cluster| check_hints(cluster, &hints)).await?;
+        let specs = names.iter().map(|name| Spec { name: name.clone(), ..spec.clone() });
+        self.decide(&Command::Spawn(specs.collect())).await?;
+        self.listing(move |cluster| names.iter().filter_map(|name| find(cluster, name).ok()).map(describe).collect())
+            .await
+    }
+
+    pub(super) async fn list(&self) -> Result<Response, Problem> {
+        self.catch_up().await?;
+        self.listing(|cluster| cluster.agents.iter().map(|(id, agent)| describe((*id, agent))).collect()).await
+    }
+
+    /// A client that may call an agent may see it. It needs the last record to begin a session.
+    pub(super) async fn show(&self, by: &Capability, id: &str) -> Result<Response, Problem> {
+        check_name(by, id)?;
+        self.catch_up().await?;
+        let (by, id) = (by.clone(), id.to_owned());
+        let shown = self.look(move |event_loop, cluster| {
+            let (id, agent) = find_for(&by, cluster, &id)?;
+            let mut shown = with_mailbox(event_loop, describe((id, agent)));
+            shown["record"] = event_loop.last_record(id).0.into();
+            Ok(shown)
+        });
+        Ok(body::json(&self.by_region(shown.await?)))
+    }
+
+    pub(super) async fn why(&self, id: &str) -> Result<Response, Problem> {
+        self.catch_up().await?;
+        let id = id.to_owned();
+        let why = self.look(move |event_loop, cluster| {
+            let (id, agent) = find(cluster, &id)?;
+            let copies = agent.copies.iter().map(|(node, copy)| {
+                let role = format!("{:?}", copy.role).to_lowercase();
+                json!({ "node": node.to_string(), "role": role, "index": copy.index, "score": copy.score })
+            });
+            let decisions = event_loop.reasons(id).into_iter().flatten();
+            let decisions = decisions.map(|(index, decision)| json!({ "index": index, "text": decision.to_string() }));
+            let (copies, decisions): (Vec<_>, Vec<_>) = (copies.collect(), decisions.collect());
+            Ok(json!({ "id": id.to_string(), "copies": copies, "decisions": decisions }))
+        });
+        Ok(body::json(&self.by_region(why.await?)))
+    }
+
+    /// Answers when the move has begun.
+    pub(super) async fn migrate(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
+        let Migrate { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
+        let mode = if stop_start { Mode::StopStart } else { Mode::Live };
+        let (agent, state) = self.current(id).await?;
+        let to = to.map(|to| self.place(&to)).transpose()?;
+        self.decide(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
+        let moving = self.look(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
+        Ok(body::json(&self.by_region(moving.await?)))
+    }
+
+    pub(super) async fn end(&self, id: &str) -> Result<Response, Problem> {
+        let (agent, _) = self.current(id).await?;
+        self.decide(&Command::End(agent)).await?;
+        Ok(body::json(&json!({ "id": agent.to_string() })))
+    }
+
+    async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
+        self.catch_up().await?;
+        let id = id.to_owned();
+        self.look(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
+    }
+
+    async fn listing(&self, list: impl FnOnce(&Cluster) -> Vec<Value> + Send + 'static) -> Result<Response, Problem> {
+        let agents = self
+            .look(|event_loop, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect()));
+        let agents: Vec<_> = agents.await?;
+        Ok(self.large(&self.by_region(Value::from_iter([("agents", agents)]))))
+    }
+
+    async fn await_program(&self, name: &str) -> Result<(), Problem> {
+        for _ in 0..PROGRAM_LOOKS {
+            let name = name.to_owned();
+            if self.with(move |event_loop| event_loop.knows_program(&name)).await? {
+                return Ok(());
+            }
+            tokio::time::sleep(PROGRAM_PAUSE).await;
+        }
+        let detail = "the cluster has no such program; name counter, queue, cache, relay, or the digest of an upload";
+        Err(Problem::new(StatusCode::NOT_FOUND, "no-program", detail))
+    }
+}
+
+/// Finds an agent by its id or its name.
+pub(super) fn find<'a>(cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+    let found = number(id).or_else(|| cluster.named(id)).and_then(|id| Some((id, cluster.agents.get(&id)?)));
+    found.ok_or_else(no_agent)
+}
+
+/// Like [`find`], but an agent that the client may not see does not exist.
+pub(super) fn find_for<'a>(by: &Capability, cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+    find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
+}
+
+/// Refuses a name outside the client's token, whether or not an agent has it. An id tells no name.
+pub(super) fn check_name(by: &Capability, id: &str) -> Result<(), Problem> {
+    if number(id).is_some() || may_see(by, id) {
+        return Ok(());
+    }
+    Err(Problem::forbidden("this token does not cover agents of this name; use one that allows get or set on it"))
+}
+
+fn may_see(by: &Capability, name: &str) -> bool {
+    [Operation::Admin, Operation::Set, Operation::Get].into_iter().any(|operation| by.allows(operation, name))
+}
+
+pub(super) fn no_agent() -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "no-agent", "no running agent has this name or id; list the agents")
+}
+
+pub(super) fn number(id: &str) -> Option<AgentId> {
+    match id.split_at_checked(1)? {
+        ("a", digits) => digits.parse().ok().map(AgentId).filter(|id| !id.is_global()),
+        ("g", digits) => digits.parse().ok().map(AgentId::global),
+        _ => None,
+    }
+}
+
+/// A misspelt zone or node would score nothing, and nobody would notice.
+fn check_hints(cluster: &Cluster, spec: &Spec) -> Result<(), Problem> {
+    let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
+    let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
+    let problem = match unknown {
+        Some(node) => format!("{node} is no node of this federation; `federation status` lists the nodes"),
+        None if spec.zone.is_some_and(|zone| present.clone().all(|(_, it)| it.applicant.profile.zone != zone)) => {
+            "no node of this federation is in this zone; `federation status` lists the zones".into()
+        }
+        None => return Ok(()),
+    };
+    Err(Problem::conflict("refused", problem))
+}
+
+pub(super) fn state(agent: &Agent) -> &'static str {
+    match (agent.holder(), agent.moving) {
+        _ if agent.ended => "ended",
+        (None, _) => "pending",
+        (Some(_), Some(_)) => "moving",
+        (Some(_), None) => "placed",
+    }
+}
+
+fn describe((id, agent): (AgentId, &Agent)) -> Value {
+    let nodes = |role| agent.nodes(role).map(|node| node.to_string());
+    json!({
+        "id": id.to_string(),
+        "name": agent.spec.name,
+        "program": agent.spec.program,
+        "state": state(agent),
+        "epoch": agent.epoch,
+        "host": nodes(Role::Holder).next(),
+        "standbys": nodes(Role::Standby).collect::<Vec<_>>(),
+        "target": nodes(Role::Target).next(),
+    })
+}

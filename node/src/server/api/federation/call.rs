@@ -1,0 +1,167 @@
+//! A client's request to an agent.
+//!
+//! A write runs once for each session and number, whichever nodes get it. A client that names no session borrows one of
+//! the node's. The node's own repetitions are then safe, and the client's are not.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::types::{ClientId, RequestNumber};
+use quorumscope_federation::agent::MAX_MESSAGE_BYTES;
+use quorumscope_federation::node::{Reply, Request};
+use quorumscope_federation::types::{AgentId, Seq, encode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Api, agents};
+use crate::groups::federation::Answered;
+use crate::server::api::auth;
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+use crate::setup::token::{Capability, Operation};
+use crate::storage::disk::lock;
+
+/// The longest request, with a JSON escape for each byte, and the other fields.
+const MAX_BODY_BYTES: usize = 6 * MAX_MESSAGE_BYTES + 1_024;
+
+const SHAPE: &str = r#"{"text":"+job"}, {"number":1} or {"base64":"AQ=="}"#;
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Call {
+    text: Option<String>,
+    number: Option<u64>,
+    base64: Option<String>,
+    read: bool,
+    stale: bool,
+    session: Option<Session>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Session {
+    id: String,
+    number: u64,
+    #[serde(default)]
+    seen: u64,
+}
+
+/// The node's own sessions. Each serves one request at a time, so an agent sees few of them.
+pub(super) struct Sessions {
+    /// It tells this process's sessions from all others.
+    seed: u64,
+    made: u64,
+    idle: Vec<u64>,
+    requests: u64,
+}
+
+impl Sessions {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { seed, made: 0, idle: Vec::new(), requests: 0 }
+    }
+
+    /// Returns a session and the number of its next request.
+    fn take(&mut self) -> (u64, RequestNumber) {
+        self.requests += 1;
+        self.made += u64::from(self.idle.is_empty());
+        (self.idle.pop().unwrap_or(self.seed.wrapping_add(self.made)), RequestNumber(self.requests))
+    }
+}
+
+impl Api {
+    pub(super) async fn call(&self, by: &Capability, id: &str, body: Incoming) -> Result<Response, Problem> {
+        agents::check_name(by, id)?;
+        let (text, _charge) = self.bodies.read(body, MAX_BODY_BYTES, self.limits.stall).await?;
+        let call: Call = body::parse(&text, SHAPE)?;
+        let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
+        let (agent, name, last) = match self.running(by, id).await {
+            Err(problem) if problem.code() == "no-agent" => {
+                self.catch_up().await?;
+                self.running(by, id).await
+            }
+            found => found,
+        }?;
+        auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
+
+        // A session belongs to one subject and one agent, so no client can get another's answer.
+        let (client, number, seen, borrowed) = match call.session.filter(|_| !read) {
+            Some(own) => (client(&(agent, Some(&by.subject), own.id)), RequestNumber(own.number), Seq(own.seen), None),
+            None => {
+                let (session, number) = lock(&self.sessions).take();
+                (client(&(agent, None::<&str>, session)), number, last, Some(session))
+            }
+        };
+        let request = Request { agent, client, number, seen, read, bytes };
+        let answered = self.in_time(self.with(move |event_loop| event_loop.call(request, stale)).await?).await;
+        lock(&self.sessions).idle.extend(borrowed);
+        let Answered { host, reply } = answered?;
+        match reply {
+            Reply::Answered { answer: Ok(answer), seq, epoch, stale } => Ok(body::json(&with_bytes(
+                &answer,
+                json!({
+                    "number": answer[..].try_into().ok().map(u64::from_le_bytes),
+                    "host": host.to_string(),
+                    "epoch": epoch,
+                    "record": seq,
+                    "stale": stale,
+                }),
+            ))),
+            Reply::Answered { answer: Err(fault), .. } => {
+                Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "fault", fault.to_string()))
+            }
+            Reply::Expired(_) => {
+                let detail =
+                    "the session has expired, and the request may have run; begin anew from the agent's record";
+                Err(Problem::new(StatusCode::GONE, "session-expired", detail))
+            }
+            Reply::Outdated => {
+                Err(Problem::conflict("forgotten", "the session has run a later request; use a higher number"))
+            }
+            Reply::TooLarge => Err(Problem::too_large("a request", MAX_MESSAGE_BYTES)),
+            Reply::Overloaded | Reply::Elsewhere(_) => Err(Problem::busy("too many requests wait for this agent")),
+        }
+    }
+
+    /// An agent's id, name and last record, as this node's replicas know them.
+    async fn running(&self, by: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
+        let (by, id) = (by.clone(), id.to_owned());
+        let found = self.look(move |event_loop, cluster| match agents::find_for(&by, cluster, &id)? {
+            (_, agent) if agent.ended => Err(agents::no_agent()),
+            (_, agent) if agent.holder().is_none() => {
+                Err(Problem::unavailable("no-host", "the agent waits for a node with room; try again, or add a node"))
+            }
+            (id, agent) => Ok((id, agent.spec.name.clone(), event_loop.last_record(id))),
+        });
+        found.await
+    }
+}
+
+impl Call {
+    fn bytes(&self) -> Result<Bytes, Problem> {
+        let bytes = match (&self.text, self.number, &self.base64) {
+            (None, None, None) => Some(Vec::new()),
+            (Some(text), None, None) => Some(text.clone().into()),
+            (None, Some(number), None) => Some(number.to_le_bytes().into()),
+            (None, None, Some(base64)) => BASE64.decode(base64).ok(),
+            _ => None,
+        };
+        match bytes.ok_or_else(|| Problem::malformed(format!("the request is invalid; send one of {SHAPE}")))? {
+            bytes if bytes.len() > MAX_MESSAGE_BYTES => Err(Problem::too_large("a request", MAX_MESSAGE_BYTES)),
+            bytes => Ok(bytes.into()),
+        }
+    }
+}
+
+/// Adds bytes to an object: as `base64`, and as `text` if they are text.
+pub(super) fn with_bytes(bytes: &[u8], mut object: Value) -> Value {
+    object["base64"] = BASE64.encode(bytes).into();
+    object["text"] = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).into();
+    object
+}
+
+fn client(session: &impl serde::Serialize) -> ClientId {
+    ClientId(Hash256::of(&encode(session)).0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
+}

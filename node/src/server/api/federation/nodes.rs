@@ -1,0 +1,165 @@
+//! The status of a federation, and how nodes join and leave it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
+use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
+use quorumscope_federation::rules::Rules;
+use quorumscope_federation::types::{Kind, Resources};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::Api;
+use crate::groups::federation::{self, GROUPS, Invitation};
+use crate::server::api::admin::Named;
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+use crate::setup::config;
+use crate::setup::token::Capability;
+
+#[derive(Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Invite {
+    expires_ms: u64,
+    host: bool,
+    invite: bool,
+}
+
+impl Default for Invite {
+    fn default() -> Self {
+        Self { expires_ms: 3_600_000, host: true, invite: false }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Join {
+    application: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Subject {
+    pub(super) node: Named,
+}
+
+impl Api {
+    /// Any token may see the status.
+    pub(super) async fn status(&self, _by: &Capability) -> Result<Response, Problem> {
+        let (own, peers) = (self.config.node.id, self.peers.clone());
+        let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
+        zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
+        let id = format!("{:016x}", self.config.cluster.id);
+        let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
+        let gateway = self.gateway().map(|gateway| gateway.to_string());
+        let status = self.look(move |event_loop, cluster| {
+            // For each node: its agents, its copies, and what they reserve.
+            let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
+            let (mut agents, mut pending) = (0, 0);
+            for agent in cluster.agents.values() {
+                agents += u32::from(!agent.ended);
+                pending += u32::from(!agent.ended && agent.holder().is_none());
+                for (node, copy) in &agent.copies {
+                    let (held, copies, used) = loads.entry(*node).or_default();
+                    (*held, *copies) = (*held + u32::from(copy.role == Role::Holder), *copies + 1);
+                    used.cpu_milli = used.cpu_milli.saturating_add(agent.spec.need.cpu_milli);
+                    used.memory_mib = used.memory_mib.saturating_add(agent.spec.need.memory_mib);
+                }
+            }
+            let nodes = cluster.roster.members().iter().map(|(node, admission)| {
+                let profile = admission.applicant.profile;
+                let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
+                json!({
+                    "node": node.to_string(),
+                    "zone": zones.iter().find(|name| config::zone(name) == profile.zone),
+                    "votes": profile.kind == Kind::Voter,
+                    "vote": super::voters::vote(cluster, *node),
+                    "health": health(cluster, *node, admission),
+                    "api": peers.api_of(*node),
+                    "agents": held,
+                    "copies": copies,
+                    "capacity": profile.capacity,
+                    "free": profile.capacity.less(used),
+                })
+            });
+            let leader = |group| event_loop.leader(group).map(|leader| leader.to_string());
+            let leaders: Map<_, _> =
+                GROUPS.iter().map(|(group, name)| ((*name).into(), leader(*group).into())).collect();
+            Ok(json!({
+                "node": own.to_string(),
+                "cluster": id,
+                "region": region,
+                "gateway": gateway,
+                "applied": cluster.index,
+                "leaders": Value::Object(leaders),
+                "nodes": nodes.collect::<Vec<_>>(),
+                "agents": agents,
+                "pending": pending,
+            }))
+        });
+        Ok(body::json(&status.await?))
+    }
+
+    pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
+        let Invite { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
+        if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
+            return Err(Problem::malformed("an invitation lasts from 1 ms to 24 hours; choose such a time"));
+        }
+        // A voter may grant every permission.
+        self.require_vote().await?;
+        let lasts = Duration::from_millis(expires_ms);
+        let invitation = Invitation::issue(&self.config, self.genesis, lasts, Permissions { host, invite });
+        let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
+        Ok(body::json(&json!({ "invitation": invitation.to_string() })))
+    }
+
+    /// The application is the credential. The leader judges it first, so that a stranger cannot fill the log.
+    pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
+        let Join { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
+        let malformed = || Problem::malformed("this is not an application; `quorumscope federation join` makes one");
+        let application = federation::read_application(&application).ok_or_else(malformed)?;
+        self.catch_up().await?;
+        let judged = self.look(move |event_loop, cluster| {
+            let now = event_loop.clock.now().wall.max(cluster.log_time);
+            Ok(cluster.roster.clone().admit(&application, now, Rules::default()).map_err(Refusal::Join)?)
+        });
+        judged.await?;
+        self.decide(&Command::Join(Box::new(application))).await?;
+        tracing::info!(peer = %application.applicant.node, "admitted a node");
+        Ok(body::json(&json!({ "node": application.applicant.node.to_string() })))
+    }
+
+    pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
+        let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        let quarantines = matches!(command(node), Command::Quarantine(_));
+        let decided = async {
+            self.check_majority(&command(node)).await?;
+            self.decide(&command(node)).await
+        };
+        if let Err(problem) = decided.await {
+            // A client repeats the request if it got no answer.
+            let is_done = self.look(move |_, cluster| {
+                let member = cluster.roster.members().get(&node);
+                Ok(member.is_some_and(|it| if quarantines { it.quarantined } else { it.departure.is_some() }))
+            });
+            if !is_done.await? {
+                return Err(problem);
+            }
+        }
+        Ok(body::json(&json!({ "node": node.to_string() })))
+    }
+}
+
+pub(super) fn health(cluster: &Cluster, node: NodeId, admission: &Admission) -> &'static str {
+    match cluster.members.get(&node).map(|member| member.health) {
+        _ if admission.quarantined => "quarantined",
+        _ if admission.departure == Some(Departure::Left) => "left",
+        Some(Health::Up) if admission.departure.is_some() => "leaving",
+        Some(Health::Up) => "up",
+        Some(Health::Suspect(..)) => "suspect",
+        Some(Health::Down) | None => "down",
+    }
+}

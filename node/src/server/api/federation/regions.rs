@@ -1,0 +1,125 @@
+//! Which level answers a request?
+//!
+//! A gateway answers for the global agents, and a region's node for the region's own. The node redirects to a gateway
+//! when a request says `?global=true`, or names an agent that the region lacks. A gateway calls its nodes by the names
+//! of their regions.
+
+use hyper::StatusCode;
+use hyper::http::request::Parts;
+use quorumscope_core::types::NodeId;
+use serde_json::Value;
+
+use super::{Admin, Api, Route, agents};
+use crate::server::api::problem::Problem;
+use crate::server::api::route;
+
+impl Api {
+    /// Refuses or redirects a request that belongs to the other level.
+    pub(super) fn check_level(&self, route: Route, id: &str, head: &Parts) -> Result<(), Problem> {
+        let global = match route {
+            Route::Status | Route::Admin(Admin::List | Admin::Spawn | Admin::Upload) => {
+                let wrong = |_| Problem::malformed("global is true or false");
+                route::parameter(head, "global")?.map_or(Ok(false), str::parse).map_err(wrong)?
+            }
+            Route::Mailbox | Route::Acknowledge => false,
+            _ => self.is_in_region() && agents::number(id).is_some_and(|id| id.is_global()),
+        };
+        let refused = |detail| Problem::conflict("refused", detail);
+        let problem = match route {
+            _ if self.is_in_region() && global => self.to_gateway(),
+            _ if !self.is_gateway() && global => refused("this federation has no regions; leave out --global"),
+            _ if !self.is_gateway() => return Ok(()),
+            Route::Admin(Admin::Spawn) if !global => {
+                refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
+            }
+            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => {
+                refused("mailboxes belong to a region; ask one of its nodes, such as with its client-REGION.toml")
+            }
+            Route::Join
+            | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
+                refused(
+                    "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
+                )
+            }
+            _ => return Ok(()),
+        };
+        if !matches!(route, Route::Join) {
+            self.tokens.authenticate(&self.config, &head.headers)?;
+        }
+        Err(problem)
+    }
+
+    /// The agent `id` may be a global one if the region lacks it. A request to end an agent does not go on to the
+    /// gateway, because its repetition would end the global agent of the same name.
+    pub(super) fn or_global(&self, route: Route, id: &str, problem: Problem) -> Problem {
+        match route {
+            _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
+            Route::Admin(Admin::End) => {
+                let detail = "no running agent of this region has this name; end a global agent by its id, such as g1";
+                Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
+            }
+            _ => self.to_gateway(),
+        }
+    }
+
+    /// The node's own gateway, or else any other that it reaches. On a gateway: itself.
+    pub(super) fn gateway(&self) -> Option<NodeId> {
+        let (regions, own) = (&self.config.cluster.regions, self.config.node.id);
+        let reached = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([own]);
+        reached.filter(|node| regions.is_gateway(*node)).min_by_key(|node| Some(*node) != regions.gateway_of(own))
+    }
+
+    /// Reads a node, or on a gateway a region.
+    pub(super) fn place(&self, name: &str) -> Result<NodeId, Problem> {
+        let regions = &self.config.cluster.regions;
+        let problem = match (self.is_gateway(), name.parse()) {
+            (true, _) => format!("a global agent moves to a region; name one of {}", regions.0.join(", ")),
+            (false, Ok(node)) => return Ok(node),
+            (false, Err(_)) => "this agent moves to a node of its federation; write it like n2".into(),
+        };
+        regions.named(name).filter(|_| self.is_gateway()).ok_or_else(|| Problem::conflict("refused", problem))
+    }
+
+    /// On a gateway, writes the region's name for each node in an answer about agents.
+    pub(super) fn by_region(&self, mut answer: Value) -> Value {
+        if self.is_gateway() {
+            self.rename(&mut answer);
+        }
+        answer
+    }
+
+    /// On a gateway, writes the region's name for each node in a sentence.
+    pub(super) fn with_regions(&self, text: &str) -> String {
+        let rename = |part: &str| {
+            let word = part.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+            let gateway = word.parse().ok().filter(|_| self.is_gateway());
+            part.replacen(word, gateway.and_then(|it| self.config.cluster.regions.name_of(it)).unwrap_or(word), 1)
+        };
+        text.split_inclusive(char::is_whitespace).map(rename).collect()
+    }
+
+    fn rename(&self, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = self.with_regions(text),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.rename(item)),
+            Value::Object(fields) => {
+                fields.iter_mut().filter(|(key, _)| *key != "name").for_each(|(_, field)| self.rename(field));
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+
+    pub(super) fn is_gateway(&self) -> bool {
+        self.config.cluster.regions.is_gateway(self.config.node.id)
+    }
+
+    fn is_in_region(&self) -> bool {
+        !self.config.cluster.regions.0.is_empty() && !self.is_gateway()
+    }
+
+    fn to_gateway(&self) -> Problem {
+        let cut =
+            || Problem::unavailable("no-leader", "only a gateway knows the global agents, and none answers; try again");
+        self.gateway().map_or_else(cut, |gateway| Problem::not_leader(Some(gateway)))
+    }
+}

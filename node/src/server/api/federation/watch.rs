@@ -1,0 +1,121 @@
+//! `/health` and `/metrics` of a federation's node.
+//!
+//! Labels name groups, peers and states, but no agent. Only a voter knows the nodes and the agents of the federation.
+
+use std::time::Instant;
+
+use quorumscope_core::types::LogIndex;
+use quorumscope_federation::cluster::Cluster;
+
+use super::{Api, agents, nodes};
+use crate::groups::federation::{Decided, Figures};
+use crate::server::api::body::Response;
+use crate::server::api::health::{self, Checks, Health};
+use crate::server::api::problem::Problem;
+use crate::server::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
+use crate::storage::disk::lock;
+
+/// The counts of nodes by health and of agents by state, after one entry.
+///
+/// Both paths need no token, and counting holds up Raft. So the node counts at most once for each entry.
+#[derive(Clone, Default)]
+pub(super) struct Census {
+    index: Option<LogIndex>,
+    nodes: Vec<(String, f64)>,
+    agents: Vec<(String, f64)>,
+}
+
+impl Census {
+    fn of(&mut self, cluster: &Cluster) -> Self {
+        if self.index.replace(cluster.index) != Some(cluster.index) {
+            let nodes = cluster.roster.members().iter().map(|(node, it)| nodes::health(cluster, *node, it));
+            self.nodes = count(&["up", "suspect", "down", "leaving", "left", "quarantined"], nodes);
+            self.agents = count(&["pending", "placed", "moving", "ended"], cluster.agents.values().map(agents::state));
+        }
+        self.clone()
+    }
+
+    #[rustfmt::skip]
+    fn rows(self) -> Vec<Row> {
+        vec![
+            ("consensus.federation.nodes", "", "The federation's nodes.", Value::Gauges("health", self.nodes)),
+            ("consensus.federation.agents", "", "The federation's agents.", Value::Gauges("state", self.agents)),
+        ]
+    }
+}
+
+impl Api {
+    async fn figures(&self) -> Result<(Figures, Option<Census>), Problem> {
+        let census = self.census.clone();
+        self.with(move |event_loop| {
+            (event_loop.figures(), event_loop.cluster().map(|cluster| lock(&census).of(cluster)))
+        })
+        .await
+    }
+
+    pub(super) async fn health(&self) -> Response {
+        health::page(self.figures().await.ok().map(|(figures, census)| {
+            let mut checks = Checks::of(&self.config, &self.peers, &figures.readings);
+            if figures.readings.is_empty() {
+                checks.consensus = Health::Healthy.because("the node has a lease");
+                checks.connectivity = health::connectivity(&self.config, &self.peers, &figures.voters);
+            }
+            if figures.lease.0 == 0 {
+                checks.consensus.add(Health::Critical.because("the node has no lease from the cluster group"));
+            }
+            let agents = census.map(|it| it.agents).unwrap_or_default();
+            if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
+                checks
+                    .capacity
+                    .add(Health::Warning.because(format!("agents that wait for a node with room: {pending}")));
+            }
+            checks
+        }))
+    }
+
+    pub(super) async fn metrics(&self) -> Result<Response, Problem> {
+        let (figures, census) = self.figures().await?;
+        let of_voters = census.map(Census::rows).into_iter().chain(figures.decided.map(decisions)).flatten();
+        let mut all = self.metrics.meter.replicas(&self.peers, &figures.readings);
+        all.extend(Metric::all(None, self.own(&figures).into_iter().chain(of_voters)));
+        Ok(self.metrics.page(all))
+    }
+
+    /// Counts a call when it begins, because its client may leave before the end.
+    pub(super) async fn counted<T>(&self, call: impl Future<Output = Result<T, Problem>>) -> Result<T, Problem> {
+        let began = Instant::now();
+        lock(&self.calls).submitted += 1;
+        call.await.inspect(|_| lock(&self.calls).on_committed(began.elapsed().as_micros() as u64))
+    }
+
+    #[rustfmt::skip]
+    fn own(&self, figures: &Figures) -> Vec<Row> {
+        let calls = lock(&self.calls);
+        vec![
+            ("consensus.federation.lease", "s", "The rest of the node's lease.", Value::Gauge(seconds(figures.lease.0))),
+            ("consensus.federation.phi_max", "", "The highest suspicion against a watched node. Doubt begins at 8.", Value::Gauge(f64::from(figures.phi.0) / 1e3)),
+            ("consensus.federation.copies", "", "Copies of agents in the node's memory.", gauge(figures.copies as u64)),
+            ("consensus.federation.calls", "", "Calls to agents that came to this node with a valid token.", counter(calls.submitted)),
+            ("consensus.federation.calls_pending", "", "Calls that wait for a host.", gauge(figures.calls as u64)),
+            ("consensus.federation.call.latency", "s", "Time of the calls that an agent answered.", latency(&calls)),
+        ]
+    }
+}
+
+#[rustfmt::skip]
+fn decisions(it: Decided) -> Vec<Row> {
+    let stages = |counts: [(&str, u64); 3]| Value::Counters("stage", counts.map(|(stage, n)| (stage.into(), n as f64)).into());
+    vec![
+        ("consensus.federation.suspicions", "", "Decided suspicions of nodes.", stages([("begun", it.suspected), ("refuted", it.refuted), ("confirmed", it.confirmed)])),
+        ("consensus.federation.migrations", "", "Decided moves of agents.", stages([("begun", it.moves_begun), ("done", it.moves_done), ("aborted", it.moves_aborted)])),
+    ]
+}
+
+/// How often each name occurs.
+fn count<'a>(names: &[&str], all: impl Iterator<Item = &'a str>) -> Vec<(String, f64)> {
+    let mut counts: Vec<(String, f64)> = names.iter().map(|name| ((*name).into(), 0.0)).collect();
+    for name in all {
+        counts.iter_mut().filter(|(known, _)| known == name).for_each(|(_, count)| *count += 1.0);
+    }
+    counts
+}

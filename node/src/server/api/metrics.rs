@@ -1,0 +1,44 @@
+//! `/metrics`, and the count of error answers. All three services use it.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use hyper::Uri;
+
+use super::body::{self, Response};
+use super::problem::Problem;
+use crate::net::peers::Peers;
+use crate::server::telemetry::Meter;
+use crate::server::telemetry::metrics::{self, Metric, Value};
+
+/// The statuses of errors. Each has its series from the start, so that Prometheus sees its first increase.
+const STATUSES: [u16; 13] = [400, 401, 403, 404, 405, 408, 409, 410, 413, 422, 429, 503, 504];
+
+pub(super) struct Metrics {
+    pub(super) meter: Meter,
+    errors: [AtomicU64; STATUSES.len()],
+}
+
+impl Metrics {
+    pub(super) fn new() -> Self {
+        Self { meter: Meter::new(), errors: Default::default() }
+    }
+
+    /// Counts a problem and makes its answer. A redirect is no error, and neither is a load balancer's probe.
+    pub(super) fn refuse(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
+        let response = problem.into_response(peers, target);
+        let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
+        if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
+            count.fetch_add(1, Relaxed);
+        }
+        response
+    }
+
+    /// The answer to `GET /metrics`: these metrics and the errors.
+    pub(super) fn page(&self, mut all: Vec<Metric>) -> Response {
+        let counts =
+            STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
+        let errors = Value::Counters("status", counts.collect());
+        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error answers of the REST interface.", errors)]));
+        body::full("text/plain; version=0.0.4; charset=utf-8", metrics::prometheus(all).into())
+    }
+}

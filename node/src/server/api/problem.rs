@@ -1,0 +1,138 @@
+//! Error answers, as `application/problem+json` (RFC 9457).
+//!
+//! The status tells a client whether its request may have happened: 504 means maybe, and every other status means no.
+//! A problem never repeats a token, a key or a value.
+
+use std::borrow::Cow;
+
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+use quorumscope_core::types::NodeId;
+use serde_json::json;
+
+use super::body::{self, Response};
+use crate::net::peers::Peers;
+use crate::node::propose::ProposeError;
+
+/// Why a request failed.
+#[derive(Debug)]
+pub(super) struct Problem {
+    status: StatusCode,
+    code: &'static str,
+    detail: Cow<'static, str>,
+    /// The node to ask instead.
+    leader: Option<NodeId>,
+    /// The methods to use instead.
+    allow: Option<HeaderValue>,
+}
+
+impl Problem {
+    /// `code` is for programs and stays stable. `detail` tells a person what to do.
+    pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+        Self { status, code, detail: detail.into(), leader: None, allow: None }
+    }
+
+    pub(super) fn code(&self) -> &'static str {
+        self.code
+    }
+
+    /// No operation matches the request. `methods` are those of its path.
+    pub(super) fn no_route(methods: &[&str]) -> Self {
+        if methods.is_empty() {
+            return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
+        }
+        let methods = methods.join(", ");
+        let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path takes {methods}"));
+        Self { allow: methods.try_into().ok(), ..problem }
+    }
+
+    pub(super) fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "malformed", detail)
+    }
+
+    pub(super) fn unauthorized(detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
+    }
+
+    pub(super) fn forbidden(detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, "forbidden", detail)
+    }
+
+    pub(super) fn conflict(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::CONFLICT, code, detail)
+    }
+
+    pub(super) fn too_large(what: &str, limit: usize) -> Self {
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", format!("{what} may have at most {limit} bytes"))
+    }
+
+    pub(super) fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail)
+    }
+
+    pub(super) fn unavailable(code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, code, detail)
+    }
+
+    pub(super) fn stopped() -> Self {
+        Self::unavailable("stopped", "this node does not answer; ask another one")
+    }
+
+    pub(super) fn not_leader(leader: Option<NodeId>) -> Self {
+        Self { leader, ..Self::unavailable("no-leader", "this node knows no leader's address; try again") }
+    }
+
+    /// The answer. It is a redirect to `target` at the leader if this node knows the leader's address.
+    pub(super) fn into_response(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
+        let api = self.leader.and_then(|leader| peers.api_of(leader));
+        let path = target.path_and_query().map_or("/", |path| path.as_str());
+        let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
+        if location.is_some() {
+            (self.status, self.code) = (StatusCode::TEMPORARY_REDIRECT, "not-leader");
+            self.detail = "this node does not lead; repeat the request at the leader".into();
+        }
+        let title = self.status.canonical_reason();
+        let mut problem =
+            json!({ "title": title, "status": self.status.as_u16(), "code": self.code, "detail": self.detail });
+        if let (Some(leader), Some(api)) = (self.leader, api) {
+            problem["leader"] = leader.to_string().into();
+            problem["leader_api"] = api.into();
+        }
+        let mut response = body::full("application/problem+json", problem.to_string().into());
+        *response.status_mut() = self.status;
+        let extra = match self.status {
+            StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
+            StatusCode::METHOD_NOT_ALLOWED => self.allow.map(|methods| (header::ALLOW, methods)),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                Some((header::RETRY_AFTER, HeaderValue::from_static("1")))
+            }
+            _ => location.map(|location| (header::LOCATION, location)),
+        };
+        response.headers_mut().extend(extra);
+        response
+    }
+}
+
+impl From<ProposeError> for Problem {
+    fn from(error: ProposeError) -> Self {
+        let (status, code) = match error {
+            ProposeError::NotLeader { leader } => return Self::not_leader(leader),
+            ProposeError::Overloaded => (StatusCode::TOO_MANY_REQUESTS, "overloaded"),
+            ProposeError::Unacknowledged => (StatusCode::TOO_MANY_REQUESTS, "unacknowledged"),
+            ProposeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
+            ProposeError::DiskFull => (StatusCode::SERVICE_UNAVAILABLE, "disk-full"),
+            ProposeError::NoSession => (StatusCode::CONFLICT, "no-session"),
+            ProposeError::Forgotten => (StatusCode::CONFLICT, "forgotten"),
+            ProposeError::Waits => {
+                let detail = "an earlier attempt of this request still waits and may happen; repeat it later";
+                return Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", detail);
+            }
+            // The error names paths of this machine. The log has it.
+            ProposeError::Storage(_) => return ProposeError::Stopped.into(),
+            ProposeError::LeadershipLost | ProposeError::TimedOut | ProposeError::Stopped => {
+                (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome")
+            }
+        };
+        Self::new(status, code, error.to_string())
+    }
+}

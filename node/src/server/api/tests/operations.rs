@@ -1,0 +1,194 @@
+//! What the API and its client do for clients that behave.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorumscope_core::protocol::ReadHow;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{Client, ClientConfig, Cluster, PATIENCE, bearer, send, until};
+use crate::server::api::route::{DOCUMENT, OPERATIONS};
+use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::setup::config::ProtocolKind;
+use crate::setup::token::Operation;
+
+#[tokio::test]
+async fn the_document_lists_the_routers_operations_and_which_need_a_token() {
+    let cluster = Cluster::of(1).await;
+    let document: Value = serde_json::from_str(DOCUMENT).unwrap();
+    assert_eq!(send(cluster.url(0), "GET /openapi.json", &[], "").await.json, document);
+    let mut described = BTreeSet::new();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        for (method, operation) in item.as_object().unwrap().iter().filter(|(name, _)| *name != "parameters") {
+            let line = format!("{} {path}", method.to_uppercase());
+            let answer = send(cluster.url(0), &line.replace("{key}", "x"), &[], "").await;
+            assert_eq!(answer.status == 401, operation["security"] != json!([]), "{line}");
+            assert!(operation["responses"].get(answer.status.to_string()).is_some(), "{line}");
+            described.insert(line);
+        }
+    }
+    assert_eq!(described, OPERATIONS.iter().map(|(method, path, _)| format!("{method} {path}")).collect());
+}
+
+#[tokio::test]
+async fn keys_are_set_read_expired_and_deleted_over_tls() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
+        config.federation.tls.api = true;
+        config.cluster.members[0].api = config.cluster.members[0].api.replace("http:", "https:");
+    });
+    let cluster = cluster.await;
+    let mut client = cluster.client();
+    let key = "a/b?c=%20 ü/..";
+    assert_eq!(client.set(key, "\"1\"\n", None).await.unwrap().previous, None);
+    for how in [ReadHow::Index, ReadHow::Lease, ReadHow::Stale] {
+        assert_eq!(client.get(key, how).await.unwrap().as_deref(), Some("\"1\"\n"));
+    }
+    assert_eq!(client.delete(key).await.unwrap().previous.as_deref(), Some("\"1\"\n"));
+    assert_eq!(client.get(key, ReadHow::Index).await.unwrap(), None);
+    client.set(&"k".repeat(MAX_KEY_BYTES), &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
+    client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
+    until(async || {
+        client.set("moves log time", "", None).await.unwrap();
+        client.get("brief", ReadHow::Index).await.unwrap().is_none().then_some(())
+    })
+    .await;
+    let (protocol, snapshot) = crate::setup::backup::decode(&client.backup().await.unwrap()).unwrap();
+    assert!(protocol == ProtocolKind::Raft && snapshot.data.len() > MAX_VALUE_BYTES);
+}
+
+#[tokio::test]
+async fn a_write_whose_answer_is_lost_happens_once() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    // The first endpoint forwards to the node, and closes the connection in place of a write's answer.
+    let (proxy, node) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), cluster.configs[0].node.listen_api);
+    let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
+    let lost = tokio::spawn(async move {
+        let (mut from_client, mut to_client) = proxy.accept().await.unwrap().0.into_split();
+        let (mut from_node, mut to_node) = TcpStream::connect(node).await.unwrap().into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+        loop {
+            let mut answer = String::new();
+            while !answer.ends_with('}') {
+                answer.push(from_node.read_u8().await.unwrap().into());
+            }
+            if answer.contains("previous") {
+                return answer;
+            }
+            to_client.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    let config = ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ca: None };
+    let written = Client::new(&config, PATIENCE).unwrap().set("x", "1", None).await.unwrap();
+    assert!(lost.await.unwrap().starts_with("HTTP/1.1 200"));
+    assert_eq!(written.previous, None, "a second application would have replaced the first");
+}
+
+/// Reads the stream's first `count` events, as id and data.
+async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<(u64, Value)> {
+    let mut stream = TcpStream::connect(cluster.configs[0].node.listen_api).await.unwrap();
+    // HTTP/1.0 has no chunks.
+    let head = format!("GET /raft/commits HTTP/1.0\r\nAuthorization: Bearer {token}\r\nLast-Event-ID: {last}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let (mut lines, mut events, mut id) = (BufReader::new(stream).lines(), Vec::new(), 0);
+    while events.len() < count {
+        match tokio::time::timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().unwrap().split_once(": ") {
+            Some(("id", number)) => id = number.parse().unwrap(),
+            Some(("data", data)) => events.push((id, serde_json::from_str(data).unwrap())),
+            _ => {}
+        }
+    }
+    events
+}
+
+#[tokio::test]
+async fn the_commit_stream_filters_by_prefix_and_resumes() {
+    let cluster = Cluster::of(1).await;
+    let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
+    let first = client.set("app/a", "1\n", None).await.unwrap();
+    client.post("/raft/format", &json!({ "level": crate::NEWEST_FORMAT })).await.unwrap();
+    client.set("web/a", "2", None).await.unwrap();
+    let (seen, last) = tokio::join!(events(&cluster, &token, 0, 2), client.delete("app/a"));
+    let set = json!({ "index": first.index, "term": first.term, "set": { "key": "app/a", "value": "1\n" } });
+    assert_eq!(seen[0], (first.index, set));
+    assert_eq!((seen[1].0, &seen[1].1["delete"]["key"]), (last.unwrap().index, &json!("app/a")));
+    assert_eq!(events(&cluster, &cluster.admin, first.index, 1).await[0].1["set"]["key"], "web/a");
+}
+
+#[tokio::test]
+async fn a_reader_behind_the_start_of_the_log_gets_410() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(4)).await;
+    let mut client = cluster.client();
+    for _ in 0..12 {
+        client.set("x", "1", None).await.unwrap();
+    }
+    assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
+    assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
+}
+
+#[tokio::test]
+async fn an_operator_moves_the_leader_and_changes_members_while_health_follows() {
+    let mut cluster = Cluster::start(3, ProtocolKind::Raft, |config| {
+        config.node.allow_faults = true;
+        config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(1));
+    })
+    .await;
+    let mut client = cluster.client();
+    let health = async |cluster: &Cluster, check: &str, status: &str| {
+        let is_so = |answer: &super::Answer| answer.json["checks"][check]["status"] == status;
+        until(async || Some(cluster.ask(0, "GET /health", "").await).filter(is_so)).await
+    };
+    assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
+    let redirect =
+        until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+    assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
+    assert_eq!(redirect.json["leader"], "n1");
+    health(&cluster, "connectivity", "healthy").await;
+    let upgrade = json!({ "level": 2 });
+    let refusal = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
+    assert_eq!(refusal, "n3 supports formats up to 1; upgrade it first");
+
+    assert_eq!(cluster.ask(0, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
+    assert_eq!(cluster.ask(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
+    assert_eq!(cluster.ask(0, "GET /ready", "").await.status, 200);
+    assert_eq!(cluster.ask(0, "PUT /faults", "{}").await.status, 200);
+
+    cluster.stop(2).await;
+    assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
+    assert!(client.post("/raft/format", &upgrade).await.unwrap_err().to_string().contains("n3 is not connected"));
+    assert_eq!(
+        client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
+        json!(["n1", "n2"])
+    );
+    assert_eq!(cluster.ask(1, "GET /raft/status", "").await.json["format"], 1);
+    client.post("/raft/format", &upgrade).await.unwrap();
+    until(async || (cluster.ask(1, "GET /raft/status", "").await.json["format"] == 2).then_some(())).await;
+
+    cluster.stop(1).await;
+    health(&cluster, "connectivity", "critical").await;
+    health(&cluster, "consensus", "critical").await;
+    assert_eq!(cluster.ask(0, "GET /ready", "").await.problem(), (503, "not-ready"));
+    let refused = cluster.ask(0, "PUT /kv/x", "1").await;
+    assert_eq!((refused.problem(), &refused.headers["retry-after"]), ((503, "no-leader"), &1.into()));
+}
+
+#[tokio::test]
+async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
+    let cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;
+    assert_eq!(cluster.ask(1, "PUT /kv/x", "1").await.status, 200);
+    assert_eq!(cluster.ask(2, "GET /kv/x", "").await.json["value"], "1");
+    let status = send(cluster.url(3), "GET /bft/status", &[], "").await.json;
+    assert_eq!(
+        [&status["threat_level"], &status["tolerates"], &status["convictions"]],
+        [&json!("none"), &json!(1), &json!([])]
+    );
+    for (line, body) in
+        [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)]
+    {
+        let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
+        assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
+    }
+}

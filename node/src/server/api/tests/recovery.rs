@@ -1,0 +1,108 @@
+//! A damaged log, a lost majority and a backup, on real daemons.
+
+use std::os::unix::fs::FileExt as _;
+
+use quorumscope_core::types::NodeId;
+
+use super::*;
+use crate::DaemonError;
+use crate::StoreError;
+use crate::setup::backup;
+
+const MARKED: &str = "a value that the test finds on the disk";
+
+#[tokio::test]
+async fn a_peer_repairs_a_log_that_is_damaged_in_the_middle() {
+    let mut cluster = Cluster::of(3).await;
+    let victim = (cluster.leader().await + 1) % 3;
+    let mut client = cluster.client();
+    let has = async |cluster: &Cluster, key: &str| {
+        let line = format!("GET /kv/{key}?consistency=stale");
+        until(async || Some(cluster.ask(victim, &line, "").await).filter(|answer| answer.status == 200)).await
+    };
+    for (key, value) in [("marked", MARKED), ("later", "")] {
+        client.set(key, value, None).await.unwrap();
+        has(&cluster, key).await;
+    }
+    cluster.stop(victim).await;
+    let mut flipped = 0;
+    for file in std::fs::read_dir(&cluster.configs[victim].node.data).unwrap().map(|file| file.unwrap().path()) {
+        let bytes = std::fs::read(&file).unwrap();
+        if let Some(at) = bytes.windows(MARKED.len()).position(|window| window == MARKED.as_bytes()) {
+            std::fs::File::options().write(true).open(&file).unwrap().write_all_at(b"?", at as u64).unwrap();
+            flipped += 1;
+        }
+    }
+    assert_eq!(flipped, 1);
+    let started = tokio::time::timeout(PATIENCE, Daemon::start(cluster.configs[victim].clone())).await;
+    cluster.daemons[victim] = Some(started.expect("a peer repairs it").unwrap());
+    assert_eq!(has(&cluster, "marked").await.json["value"], MARKED);
+}
+
+#[tokio::test]
+async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
+    let mut cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    let written = cluster.ask(leader, "PUT /kv/x", "kept").await.json["index"].as_u64().unwrap();
+    for node in [leader + 1, leader + 2, leader] {
+        cluster.stop(node % 3).await;
+    }
+    let (old, others) = (&cluster.configs[leader], [1, 2].map(|after| NodeId((leader as u32 + after) % 3 + 1)));
+    assert!(Daemon::retire(old, &others[..1]).unwrap_err().to_string().contains("a majority survives"));
+    let retired = Daemon::retire(old, &others).unwrap();
+    assert!(matches!(Daemon::start(old.clone()).await, Err(DaemonError::Store(StoreError::Retired))));
+    assert!(Daemon::restore(old, &retired.backup).unwrap_err().to_string().contains("not generated for this backup"));
+
+    let dir = TempDir::new().unwrap();
+    let plan = Plan { nodes: 1, port: free_base(), backup: backup::name(&retired.backup).ok(), ..Plan::default() };
+    let mut new = NodeConfig::load_with(&keys::generate(dir.path(), &plan).unwrap()[0], []).unwrap();
+    new.node.segment_bytes = Some(1 << 20);
+    assert!(Daemon::init(&new).unwrap_err().to_string().contains("--restore"));
+    Daemon::restore(&new, &retired.backup).unwrap();
+    let daemon = Daemon::start(new).await.unwrap();
+    let read =
+        until(async || daemon.node().read("x".into(), quorumscope_core::protocol::ReadHow::Index).await.ok()).await;
+    assert_eq!(read.value.as_deref(), Some("kept"));
+    assert!(read.index.0 > written + (1 << 32));
+}
+
+#[tokio::test]
+async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
+        let cluster = Cluster::start(1, protocol, |config| config.consensus.snapshot_bytes = Some(100_000)).await;
+        cluster.leader().await;
+        let value = "v".repeat(10_000);
+        for _ in 0..12 {
+            cluster.ask(0, "PUT /kv/x", &value).await;
+        }
+        let node = cluster.daemons[0].as_ref().unwrap().node();
+        until(async || node.observe().await.filter(|now| now.snapshot_index.0 > 0)).await;
+        let session = cluster.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+        for number in 2..12 {
+            let headers =
+                [bearer(&cluster.admin), ("session", session.clone()), ("request-number", number.to_string())];
+            let read = send(cluster.url(0), "POST /raft/propose", &headers, r#"{"get":{"key":"x"}}"#).await;
+            assert_eq!(read.json["value"], value);
+        }
+        assert!(cluster.ask(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap() < 50_000);
+    }
+}
+
+#[tokio::test]
+async fn a_restarted_follower_is_ready_only_after_it_has_caught_up_and_stops_under_load() {
+    let mut cluster = Cluster::of(3).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    cluster.stop(follower).await;
+    let mut client = cluster.client();
+    client.set("missed", "1", None).await.unwrap();
+    cluster.configs[follower].node.allow_faults = true;
+    cluster.daemons[follower] = Some(Daemon::start(cluster.configs[follower].clone()).await.unwrap());
+    cluster.ask(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
+    until(async || (cluster.ask(follower, "GET /ready", "").await.status == 200).then_some(())).await;
+    assert_eq!(cluster.ask(follower, "GET /kv/missed?consistency=stale", "").await.status, 200);
+    let load = tokio::spawn(async move { while client.set("load", "", None).await.is_ok() {} });
+    until(async || (cluster.ask(follower, "GET /kv/load?consistency=stale", "").await.status == 200).then_some(()))
+        .await;
+    tokio::time::timeout(PATIENCE, cluster.stop(follower)).await.expect("it stops although appends go on");
+    load.abort();
+}

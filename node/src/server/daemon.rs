@@ -1,0 +1,196 @@
+//! A node as a server: its disk, its direct links and its REST API.
+//!
+//! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts. `otlp`
+//! sends spans and metrics to a collector.
+
+mod offline;
+mod otlp;
+mod repair;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quorumscope_core::protocols::raft::{AllOn, Raft};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::wire::{Cluster, StoreKind};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::net::peers::Peers;
+use crate::node::hooks::{Hooks, NoHooks};
+use crate::node::protocols::Native;
+use crate::node::signatures::Keys;
+use crate::node::{DaemonError, Extras, Node, NodeSettings, settings};
+use crate::os::clock::{Clock, unix_now_us};
+use crate::os::entropy::random_seed;
+use crate::server::api;
+use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::DiskStore;
+use crate::storage::store::{Store as _, StoreError};
+
+pub use offline::Retired;
+
+/// Spans that wait for the exporter.
+const SPAN_QUEUE: usize = 4_096;
+
+/// One command in this many gets spans, unless the configuration says otherwise.
+const SAMPLE_ONE_IN: u64 = 1_000;
+
+/// A running server. Dropping it kills it.
+#[derive(Debug)]
+pub struct Daemon {
+    node: Node,
+    api: SocketAddr,
+    /// The API and the exporter. Each returns why it ended.
+    tasks: JoinSet<String>,
+}
+
+impl Daemon {
+    /// Starts a node from its formatted data folder. If its Raft log is damaged, this waits until a peer has repaired it.
+    ///
+    /// # Errors
+    /// The configuration cannot work, the data folder cannot be used, or an address is not free.
+    pub async fn start(config: NodeConfig) -> Result<Self, DaemonError> {
+        Self::start_with(config, NoHooks).await
+    }
+
+    /// Starts a node with hooks.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, DaemonError> {
+        if config.cluster.shards.is_some() {
+            return Err(DaemonError::input("this node belongs to a sharded cluster; start it as a `GroupDaemon`"));
+        }
+        if config.cluster.agents.is_some() {
+            return Err(DaemonError::input("this node belongs to a federation; start it as a `GroupDaemon`"));
+        }
+        let (config, hooks) = (Arc::new(config), Box::new(hooks));
+        match config.cluster.protocol {
+            ProtocolKind::Raft => {
+                let settings = settings::raft(&config)?;
+                let opened = match open(&config) {
+                    Err(StoreError::Damaged(damage)) => {
+                        repair::from_a_peer(&config, &damage).await?;
+                        open(&config)
+                    }
+                    opened => opened,
+                };
+                Self::run::<Raft>(settings, opened?, None, config, hooks).await
+            }
+            ProtocolKind::Paxos => {
+                Self::run::<paxos::Paxos<AllOn>>(settings::paxos(&config)?, open(&config)?, None, config, hooks).await
+            }
+            ProtocolKind::Pbft => {
+                let (settings, keys) = settings::pbft(&config)?;
+                Self::run::<Epochs<pbft::Pbft<AllOn>>>(settings, open(&config)?, Some(keys), config, hooks).await
+            }
+            ProtocolKind::HotStuff => {
+                let (settings, keys) = settings::hotstuff(&config)?;
+                Self::run::<Epochs<hotstuff::HotStuff<AllOn>>>(settings, open(&config)?, Some(keys), config, hooks)
+                    .await
+            }
+            ProtocolKind::Hybrid => {
+                let (settings, keys) = settings::hybrid(&config)?;
+                Self::run::<Epochs<hybrid::Hybrid<AllOn>>>(settings, open(&config)?, Some(keys), config, hooks).await
+            }
+        }
+    }
+
+    async fn run<P: Native>(
+        protocol: P::Config,
+        (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
+        keys: Option<Keys>,
+        config: Arc<NodeConfig>,
+        hooks: Box<dyn Hooks>,
+    ) -> Result<Self, DaemonError> {
+        let (listener, api) = settings::listen(&config)?;
+        let (peers, packets) = Peers::start(&config, image.incarnation).await?;
+        let (spans, exported) = mpsc::channel(SPAN_QUEUE);
+        let one_in = config.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
+        let extras = Extras {
+            hooks,
+            peers: Some((peers.clone(), packets)),
+            keys,
+            tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
+            voters: config.cluster.with_role(Role::Voter),
+            patience: settings::patience(&config),
+            log_limit: settings::log_limit(&config),
+        };
+        let (node, cluster, disk) = (config.node.id, config.cluster.id, store.disk());
+        let (relay, seed, clock) = (settings::relay(&config)?, random_seed()?, Clock::since_epoch(0));
+        tracing::info!(
+            %node,
+            cluster = format!("{cluster:016x}"),
+            protocol = config.cluster.protocol.name(),
+            incarnation = image.incarnation.0,
+            last_index = image.last_index().0,
+            %api,
+            "started"
+        );
+        let settings = NodeSettings { node, cluster, config: protocol, relay, seed, clock };
+        let node = Node::launch::<P>(settings, store, &image, extras)?;
+        let context = api::Context { config, node: (*node).clone(), peers, disk };
+        let mut tasks = JoinSet::new();
+        if let Some(endpoint) = context.config.telemetry.otlp_endpoint.clone() {
+            let exporting = otlp::export(context.clone(), endpoint, exported);
+            tasks.spawn(async move { match exporting.await {} });
+        }
+        tasks.spawn(async move {
+            api::serve(listener, context).await.map_or_else(|error| error.to_string(), |()| "the API ended".into())
+        });
+        Ok(Self { node, api, tasks })
+    }
+
+    /// Describes the node's cluster to a relay that watches it. The relay's time starts now.
+    #[must_use]
+    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
+        let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
+        nodes.sort_unstable();
+        Cluster {
+            id: cluster.id,
+            name: cluster.name.clone(),
+            protocol: cluster.protocol.name().into(),
+            nodes,
+            voters: cluster.with_role(Role::Voter),
+            clients: Vec::new(),
+            epoch_unix_us: unix_now_us(),
+            abilities: Vec::new(),
+            store: StoreKind::Disk,
+        }
+    }
+
+    /// The node, for requests from this process.
+    #[must_use]
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The address of its REST API.
+    #[must_use]
+    pub fn api(&self) -> SocketAddr {
+        self.api
+    }
+
+    /// Waits until the node or its API fails, and returns the reason. The process should exit then.
+    pub async fn failure(&mut self) -> String {
+        tokio::select! {
+            fact = self.node.failure() => fact,
+            Some(ended) = self.tasks.join_next() => ended.unwrap_or_else(|error| error.to_string()),
+        }
+    }
+
+    /// Hands over leadership, finishes all writes, and releases the data folder and the addresses.
+    pub async fn stop(mut self) {
+        self.node.stop().await;
+        self.tasks.shutdown().await;
+    }
+}
+
+fn open<H: crate::storage::disk::Durable>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+    let mut store = DiskStore::new(settings::disk(config));
+    let image = store.open()?;
+    Ok((store, image))
+}

@@ -1,0 +1,160 @@
+//! Operations on the data folder of a node that does not run: format, restore, retire.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::entry::EntryKind;
+use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
+use quorumscope_core::quorum::{Majority, QuorumSystem as _};
+use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::Daemon;
+use crate::groups::{federation, shards};
+use crate::node::{DaemonError, settings};
+use crate::setup::backup;
+use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::{DiskStore, Durable};
+use crate::storage::store::StoreError;
+
+/// A restored cluster continues this far above its backup, so that no index that a client saw gets a second meaning.
+const RESTORED_ABOVE: u64 = 1 << 32;
+
+/// What is left of a retired node.
+#[derive(Clone, Debug)]
+pub struct Retired {
+    /// A backup with all its entries applied, committed or not.
+    pub backup: Bytes,
+    /// Its last entry. Restore the backup of the survivor with the highest term, and among those the highest index.
+    pub last: Base,
+    /// The other voters that survive. Each must be retired before the new cluster starts.
+    pub survivors: Vec<NodeId>,
+}
+
+impl Daemon {
+    /// Formats the data folder of a node that has never run.
+    ///
+    /// # Errors
+    /// The folder holds a store or cannot be written, or the node has to begin from a backup.
+    pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
+        if config.cluster.agents.is_some() {
+            return federation::init(config);
+        }
+        if let Some(count) = config.cluster.shards {
+            return shards::init(config, count);
+        }
+        let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
+        if config.cluster.backup.is_some() && !joins {
+            return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
+        }
+        match config.cluster.protocol {
+            ProtocolKind::Raft => format::<raft::HardState>(config, None),
+            ProtocolKind::Paxos => format::<paxos::HardState>(config, None),
+            ProtocolKind::Pbft => format::<pbft::HardState>(config, None),
+            ProtocolKind::HotStuff => format::<hotstuff::HardState>(config, None),
+            ProtocolKind::Hybrid => format::<hybrid::HardState>(config, None),
+        }
+    }
+
+    /// Formats the data folder of a new cluster's node with the state and the sessions of a backup.
+    ///
+    /// # Errors
+    /// The backup is unreadable or not the one that the configuration names, or the folder cannot be formatted.
+    pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), DaemonError> {
+        // Nodes that began from different states, or under the old cluster's id, would disagree without noticing.
+        if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
+            let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
+            return Err(DaemonError::input(advice));
+        }
+        let (_, Snapshot { meta, data }) = backup::decode(backup).map_err(DaemonError::input)?;
+        let index = LogIndex(meta.index.0.saturating_add(RESTORED_ABOVE));
+        let meta = SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), ..meta };
+        match config.cluster.protocol {
+            ProtocolKind::Raft => format::<raft::HardState>(config, Some(Snapshot { meta, data })),
+            ProtocolKind::Paxos => format::<paxos::HardState>(config, Some(Snapshot { meta, data })),
+            ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => {
+                Err(DaemonError::input("only a raft or paxos cluster starts from a backup; generate one of those"))
+            }
+        }
+    }
+
+    /// Retires a survivor of a Raft cluster that has lost its majority for good. The node never starts again.
+    ///
+    /// # Errors
+    /// Without the `lost` nodes a majority remains, or the store cannot be read.
+    pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
+        if config.cluster.agents.is_some() {
+            return Err(DaemonError::input("a federation has no backups; keep a majority of its voters"));
+        }
+        if config.cluster.shards.is_some() {
+            return Err(DaemonError::input("a sharded cluster has no backups; keep a majority of its nodes"));
+        }
+        if config.cluster.protocol != ProtocolKind::Raft {
+            return Err(DaemonError::input("only a raft node can be retired; restore a backup instead"));
+        }
+        match super::open::<raft::HardState>(config) {
+            Ok((_, image)) => check_lost(&last_members(config, &image), config.node.id, lost)?,
+            Err(StoreError::Retired) => {}
+            Err(StoreError::Damaged(damage)) => {
+                let advice = "retire another survivor, or restore a backup";
+                return Err(DaemonError::Input(format!("the store is damaged: {}; {advice}", damage.what)));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        let image = DiskStore::<raft::HardState>::retire(&settings::disk(config))?;
+        let membership = last_members(config, &image);
+        let survives = |node: &NodeId| membership.is_voter(*node) && *node != config.node.id && !lost.contains(node);
+        let survivors = membership.members().filter(survives).collect();
+        let snapshot = apply_all(&image, membership)?;
+        Ok(Retired { last: snapshot.meta.base(), backup: backup::encode(ProtocolKind::Raft, &snapshot), survivors })
+    }
+}
+
+fn format<H: Durable>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), DaemonError> {
+    let image = DiskImage::<H> {
+        base: snapshot.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
+        snapshot: snapshot.map(Arc::new),
+        ..DiskImage::formatted(config.cluster.id, config.node.id, settings::first_members(config))
+    };
+    Ok(DiskStore::init(&settings::disk(config), &image)?)
+}
+
+fn last_members(config: &NodeConfig, image: &DiskImage<raft::HardState>) -> Membership {
+    let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
+    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
+    let earlier = || image.snapshot.as_ref().map(|snapshot| snapshot.meta.membership.clone());
+    logged.or_else(earlier).unwrap_or_else(|| settings::first_members(config))
+}
+
+/// No tool can tell a dead majority from one that is cut off. The operator's list has to account for it.
+fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(), DaemonError> {
+    if let Some(wrong) = lost.iter().find(|other| **other == node || !members.contains(**other)) {
+        return Err(DaemonError::Input(format!("{wrong} is not another member of this cluster; check the lost nodes")));
+    }
+    if Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter)) {
+        let advice = "a majority survives without these nodes; replace them, and do not retire this one";
+        return Err(DaemonError::input(advice));
+    }
+    Ok(())
+}
+
+/// The survivor may hold committed entries without knowing it, so all its entries count.
+fn apply_all(image: &DiskImage<raft::HardState>, membership: Membership) -> Result<Snapshot, DaemonError> {
+    let mut machine = Sessions::<KeyValue>::default();
+    let mut last = (Base::NONE, Default::default());
+    if let Some(snapshot) = &image.snapshot {
+        machine.restore(&snapshot.data).map_err(DaemonError::input)?;
+        last = (snapshot.meta.base(), snapshot.meta.log_time);
+    }
+    for entry in image.entries(last.0.index.next(), image.last_index()) {
+        machine.apply_entry(entry);
+        last = (Base { index: entry.index, term: entry.term }, entry.log_time);
+    }
+    let ((Base { index, term }, log_time), digest) = (last, machine.snapshot_digest());
+    let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
+    Ok(Snapshot { meta, data: machine.snapshot() })
+}

@@ -1,0 +1,173 @@
+//! Sends spans and metrics to a collector, as OTLP/HTTP with JSON.
+//!
+//! Telemetry is best effort. The exporter never retries a batch. After a failure it pauses and drops spans without
+//! encoding them, so a dead collector costs one connection attempt a pause. TLS to the collector is left out.
+
+use std::convert::Infallible;
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+
+use hyper::Request;
+use hyper::header::CONTENT_TYPE;
+use serde_json::{Value as Json, json};
+use tokio::sync::mpsc;
+
+use crate::node::observed::{LATENCY_BOUNDS_US, Span};
+use crate::os::clock::unix_now_us;
+use crate::server::api::Context;
+use crate::server::api::client::Connection;
+use crate::server::telemetry::metrics::{Meter, Metric, Value, seconds};
+
+/// Spans wait this long for their batch.
+const SPAN_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Metrics go out with every so many batches.
+const BATCHES_PER_METRICS: u64 = 20;
+
+/// Spans in one batch. Encoding them shares the event loop's thread, so the rest is dropped.
+const MAX_BATCH: usize = 512;
+
+/// How long the collector may take, and how long the exporter pauses after a failure.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// OTLP's numbers for a cumulative sum, an internal span, and its two outcomes.
+const CUMULATIVE: u8 = 2;
+const INTERNAL: u8 = 1;
+const OK: u8 = 1;
+const ERROR: u8 = 2;
+
+struct Exporter {
+    context: Context,
+    endpoint: String,
+    meter: Meter,
+    started_us: u64,
+    /// Makes this process's ids differ from those of other nodes and earlier runs.
+    ids: RandomState,
+    spans_sent: u64,
+}
+
+/// Exports to `endpoint` until the future is dropped.
+pub(super) async fn export(context: Context, endpoint: String, mut spans: mpsc::Receiver<Span>) -> Infallible {
+    let (meter, started_us, ids) = (Meter::new(), unix_now_us(), RandomState::new());
+    let mut exporter = Exporter { context, endpoint, meter, started_us, ids, spans_sent: 0 };
+    let (mut failing, mut round) = (false, 0);
+    loop {
+        tokio::time::sleep(if failing { PATIENCE } else { SPAN_INTERVAL }).await;
+        let mut batch: Vec<_> = (0..spans.len()).map_while(|_| spans.try_recv().ok()).collect();
+        batch.truncate(MAX_BATCH);
+        let sent = tokio::time::timeout(PATIENCE, exporter.send(&batch, failing || round % BATCHES_PER_METRICS == 0));
+        let error = sent.await.unwrap_or_else(|_| Err("no answer in time".into())).err();
+        match &error {
+            Some(error) if !failing => tracing::warn!(error, "the OTLP collector fails; telemetry is dropped"),
+            None if failing => tracing::info!("the OTLP collector works again"),
+            Some(_) | None => {}
+        }
+        (failing, round) = (error.is_some(), round + 1);
+    }
+}
+
+impl Exporter {
+    async fn send(&mut self, spans: &[Span], with_metrics: bool) -> Result<(), String> {
+        let (resource, scope) =
+            (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
+        if !spans.is_empty() {
+            let spans: Vec<_> = spans.iter().map(|span| self.span(span)).collect();
+            let scopes = json!([{ "scope": scope, "spans": spans }]);
+            let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": scopes }] });
+            self.post("/v1/traces", &body).await?;
+        }
+        if with_metrics && let Some(now) = self.context.node.observe().await {
+            let times = (self.started_us, unix_now_us());
+            let metrics = self.meter.read(&self.context.peers, self.context.reading(now));
+            let metrics: Vec<_> = metrics.iter().map(|row| metric(row, times)).collect();
+            let scopes = json!([{ "scope": scope, "metrics": metrics }]);
+            let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
+            self.post("/v1/metrics", &body).await?;
+        }
+        Ok(())
+    }
+
+    /// A collector may close its connection after each answer, so every request gets a new one.
+    async fn post(&self, path: &str, body: &Json) -> Result<(), String> {
+        let mut connection = Connection::open(&self.endpoint, None).await.map_err(|error| error.to_string())?;
+        post(&mut connection, path, body).await
+    }
+
+    fn resource(&self) -> Json {
+        let config = &self.context.config;
+        json!({ "attributes": [
+            text("service.name", "quorumscope"),
+            text("service.namespace", &format!("{:016x}", config.cluster.id)),
+            text("service.instance.id", &config.node.id.to_string()),
+            text("consensus.protocol", config.cluster.protocol.name()),
+        ] })
+    }
+
+    fn span(&mut self, span: &Span) -> Json {
+        self.spans_sent += 1;
+        // An id must not be zero.
+        let id = |kind: u8, number: u64| format!("{:016x}", self.ids.hash_one((kind, number)).max(1));
+        let root = id(0, span.trace);
+        let (own, parent) = if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
+        let number = |(key, value): &(&str, u64)| json!({ "key": key, "value": { "intValue": i64::try_from(*value).unwrap_or(i64::MAX).to_string() } });
+        json!({
+            "traceId": id(2, span.trace) + &id(3, span.trace),
+            "spanId": own,
+            "parentSpanId": parent,
+            "name": span.name,
+            "kind": INTERNAL,
+            "startTimeUnixNano": nanos(span.unix_us.0),
+            "endTimeUnixNano": nanos(span.unix_us.1),
+            "attributes": span.attributes.iter().map(number).collect::<Vec<_>>(),
+            "status": { "code": if span.ok { OK } else { ERROR } },
+        })
+    }
+}
+
+async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<(), String> {
+    let request = Request::post(path).header(CONTENT_TYPE, "application/json");
+    let answer =
+        connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
+    if answer.status().is_success() { Ok(()) } else { Err(format!("{path} answered {}", answer.status())) }
+}
+
+fn metric(metric: &Metric, (start_us, now_us): (u64, u64)) -> Json {
+    let point = |mut point: Json| {
+        point["startTimeUnixNano"] = nanos(start_us).into();
+        point["timeUnixNano"] = nanos(now_us).into();
+        point
+    };
+    let labelled = |label: &str, values: &[(String, f64)]| {
+        let points = values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
+        points.map(point).collect()
+    };
+    let sum = |points: Vec<Json>| {
+        ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
+    };
+    let gauge = |points: Vec<Json>| ("gauge", json!({ "dataPoints": points }));
+    let (kind, data) = match &metric.value {
+        Value::Counter(value) => sum(vec![point(json!({ "asDouble": value }))]),
+        Value::Gauge(value) => gauge(vec![point(json!({ "asDouble": value }))]),
+        Value::Counters(label, values) => sum(labelled(label, values)),
+        Value::Gauges(label, values) => gauge(labelled(label, values)),
+        Value::Latency(counts, sum) => {
+            let histogram = json!({
+                "count": counts.iter().sum::<u64>().to_string(),
+                "sum": sum,
+                "bucketCounts": counts.map(|count| count.to_string()),
+                "explicitBounds": LATENCY_BOUNDS_US.map(seconds),
+            });
+            ("histogram", json!({ "aggregationTemporality": CUMULATIVE, "dataPoints": [point(histogram)] }))
+        }
+    };
+    json!({ "name": metric.name, "description": metric.help, "unit": metric.unit, kind: data })
+}
+
+fn text(key: &str, value: &str) -> Json {
+    json!({ "key": key, "value": { "stringValue": value } })
+}
+
+/// OTLP's JSON writes 64-bit numbers as strings.
+fn nanos(micros: u64) -> String {
+    micros.saturating_mul(1_000).to_string()
+}

@@ -1,0 +1,81 @@
+//! How a Raft node with a damaged store fetches a peer's image.
+//!
+//! The node stays silent meanwhile: it neither votes nor acknowledges. The store decides whether an image is safe to take.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Incarnation, NodeId};
+use tokio::sync::mpsc;
+
+use crate::net::peers::Peers;
+use crate::node::packet::Packet;
+use crate::node::{DaemonError, settings};
+use crate::setup::config::NodeConfig;
+use crate::storage::disk::{Damage, DiskStore};
+use crate::storage::store::StoreError;
+
+/// The pause between two rounds over all peers. It doubles, because each image costs a peer time.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+
+const PART_WITHIN: Duration = Duration::from_secs(10);
+
+/// Returns once the store is repaired.
+pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<(), DaemonError> {
+    if config.cluster.members.len() == 1 {
+        return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.what)).into());
+    }
+    tracing::error!(damage = damage.what, "the store is damaged; waiting for a peer that can repair it");
+    let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
+    let mut pause = PAUSES.0;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = PAUSES.1.min(2 * pause);
+        for peer in peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node) {
+            let Some(image) = fetch(&peers, &mut packets, peer).await else { continue };
+            match DiskStore::<raft::HardState>::repair(&settings::disk(config), image) {
+                Ok(()) => {
+                    tracing::warn!(%peer, "repaired the store");
+                    drop(peers);
+                    // The links end, and release the address.
+                    while packets.recv().await.is_some() {}
+                    return Ok(());
+                }
+                Err(refused @ StoreError::Refused(_)) => tracing::warn!(%peer, "{refused}"),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+async fn fetch(
+    peers: &Peers,
+    packets: &mut mpsc::Receiver<(NodeId, Bytes)>,
+    peer: NodeId,
+) -> Option<DiskImage<raft::HardState>> {
+    let (mut image, mut first) = (Vec::new(), None);
+    loop {
+        let wanted = image.len() as u64;
+        peers.send(peer, Packet::<raft::Message>::Fetch(wanted).encode());
+        let part = async {
+            loop {
+                let (from, packet) = packets.recv().await?;
+                if let Ok(Packet::<raft::Message>::Part { made, offset, total, data }) = postcard::from_bytes(&packet)
+                    && (from, offset) == (peer, wanted)
+                {
+                    return Some((made, total, data));
+                }
+            }
+        };
+        let (made, total, data) = tokio::time::timeout(PART_WITHIN, part).await.ok()??;
+        if *first.get_or_insert(made) != made || data.is_empty() {
+            return None;
+        }
+        image.extend_from_slice(&data);
+        if image.len() as u64 >= total {
+            return postcard::from_bytes(&image).ok();
+        }
+    }
+}

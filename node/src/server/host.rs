@@ -1,0 +1,377 @@
+//! The host: owns the nodes of a process and executes commands.
+//!
+//! The host starts each node on a store that outlives it, and joins the relay's room. It executes the controllers'
+//! commands and runs the client that submits their proposals.
+//!
+//! It records crashes, cut links and client operations under `NodeId(0)`.
+//!
+//! Read `commands` next, then `records` and `stores`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
+use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
+use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
+use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+
+use crate::net::link::{Address, Link, LinkEvent};
+use crate::node::{Node, NodeSettings, StartError};
+use crate::os::clock::{Clock, unix_now_us};
+use crate::os::entropy::{NoEntropy, random_seed};
+use quorumscope_core::executor::Report;
+
+mod client;
+mod commands;
+mod records;
+mod stores;
+
+use client::{Act, Client, RequestKind};
+
+use commands::Progress;
+
+/// The client that people propose by.
+const CLIENT: ClientId = ClientId(1);
+
+/// How long the host waits to hear that a killed node's connection is over.
+const GONE_WITHIN: Span = Span::from_secs(2);
+
+/// What a host is started with.
+#[derive(Clone, Debug)]
+pub struct HostSettings {
+    /// What people call the cluster.
+    pub name: String,
+    /// Settings of the cluster; its voters are started.
+    pub config: Config<AllOn>,
+    /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
+    pub spares: u32,
+    /// The folder that keeps the nodes' stores. Without one they end with the process.
+    pub data: Option<PathBuf>,
+    /// `ws://host:port/peer`.
+    pub url: String,
+    /// The room's name.
+    pub room: String,
+    /// The room's secret for nodes.
+    pub node_token: String,
+    /// The room's secret for the host.
+    pub host_token: String,
+}
+
+/// Why a host cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum HostError {
+    /// The settings make no sense.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A node does not start.
+    #[error("{0} does not start: {1}")]
+    Node(NodeId, StartError),
+    /// The data folder cannot be used.
+    #[error("{0}: {1}")]
+    Data(PathBuf, String),
+    /// There are no random bytes.
+    #[error(transparent)]
+    Entropy(#[from] NoEntropy),
+}
+
+/// A running host with its nodes. Dropping it kills them all.
+#[derive(Debug)]
+pub struct Host {
+    questions: mpsc::Sender<(NodeId, oneshot::Sender<Option<Report>>)>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Host {
+    /// Starts the nodes and joins the room.
+    ///
+    /// # Errors
+    /// The settings make no sense, a store cannot be used, or there is no randomness.
+    pub fn start(settings: HostSettings) -> Result<Self, HostError> {
+        settings.config.validate()?;
+        let mut owner = Owner::new(settings)?;
+        for node in owner.cluster.nodes.clone() {
+            owner.start(node)?;
+        }
+        let (questions, asked) = mpsc::channel(16);
+        Ok(Self { questions, task: tokio::spawn(owner.run(asked)) })
+    }
+
+    /// What a node says of itself; `None` where it does not run.
+    pub async fn report(&self, node: NodeId) -> Option<Report> {
+        let (ask, answer) = oneshot::channel();
+        self.questions.send((node, ask)).await.ok()?;
+        answer.await.ok().flatten()
+    }
+
+    /// Ends host and nodes, and releases their stores.
+    pub async fn stop(mut self) {
+        self.questions = mpsc::channel(1).0;
+        // The task ends when its questions do.
+        let _ = (&mut self.task).await;
+    }
+}
+
+/// One node of the host's own.
+struct Owned {
+    store: stores::Kept,
+    state: Lifecycle,
+}
+
+enum Lifecycle {
+    Down,
+    /// Killed; its connection's end is awaited, so that nothing of it is recorded after its crash.
+    Ending {
+        order: u64,
+        until: Mono,
+    },
+    Running {
+        node: Node,
+        paused: bool,
+    },
+}
+
+struct Owner {
+    settings: HostSettings,
+    cluster: Cluster,
+    clock: Clock,
+    link: Link,
+    up: bool,
+    lost: bool,
+    nodes: BTreeMap<NodeId, Owned>,
+    client: Client,
+    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// Whether a command has ever changed the links.
+    has_cut: bool,
+    sequence: u64,
+    unpublished: Vec<Record>,
+}
+
+impl Owner {
+    fn new(settings: HostSettings) -> Result<Self, HostError> {
+        let epoch_unix_us = unix_now_us();
+        let voters = settings.config.voters.clone();
+        let after = voters.last().map_or(0, |last| last.0);
+        let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
+        let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
+        let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
+        let hello = Hello {
+            role: Role::Host,
+            room: settings.room.clone(),
+            token: settings.host_token.clone(),
+            cluster: Some(id),
+        };
+        let owned = stores.into_iter().map(|store| Owned { store, state: Lifecycle::Down });
+        Ok(Self {
+            clock: Clock::since_epoch(epoch_unix_us),
+            link: Link::keep(Address { url: settings.url.clone(), hello }, random_seed()?),
+            up: false,
+            lost: false,
+            nodes: nodes.iter().copied().zip(owned).collect(),
+            client: Client::new(CLIENT, nodes.clone()),
+            cut: BTreeSet::new(),
+            has_cut: false,
+            sequence: 0,
+            unpublished: Vec::new(),
+            cluster: Cluster {
+                id,
+                name: settings.name.clone(),
+                protocol: "raft".into(),
+                nodes,
+                voters,
+                clients: vec![CLIENT],
+                epoch_unix_us,
+                abilities: vec![
+                    Ability::Propose,
+                    Ability::Crash,
+                    Ability::Pause,
+                    Ability::Timeout,
+                    Ability::Links,
+                    Ability::Snapshot,
+                    Ability::Transfer,
+                    Ability::Members,
+                    Ability::Read,
+                ],
+                store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
+            },
+            settings,
+        })
+    }
+
+    async fn run(mut self, mut asked: mpsc::Receiver<(NodeId, oneshot::Sender<Option<Report>>)>) {
+        loop {
+            let wake = self.next_deadline().map(|deadline| self.clock.until(deadline));
+            tokio::select! {
+                event = self.link.events.recv() => match event {
+                    Some(event) => self.on_link(event).await,
+                    None => break,
+                },
+                question = asked.recv() => {
+                    let Some((node, answer)) = question else { break };
+                    let report = match self.nodes.get(&node).map(|owned| &owned.state) {
+                        Some(Lifecycle::Running { node, .. }) => node.report().await,
+                        Some(Lifecycle::Down | Lifecycle::Ending { .. }) | None => None,
+                    };
+                    // The caller may have gone.
+                    let _ = answer.send(report);
+                },
+                () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
+            }
+            self.publish();
+        }
+        for Owned { store, state } in std::mem::take(&mut self.nodes).into_values() {
+            store.release();
+            if let Lifecycle::Running { node, .. } = state {
+                node.kill().await;
+            }
+        }
+    }
+
+    fn next_deadline(&self) -> Option<Mono> {
+        let ending = self.nodes.values().filter_map(|owned| match owned.state {
+            Lifecycle::Ending { until, .. } => Some(until),
+            Lifecycle::Down | Lifecycle::Running { .. } => None,
+        });
+        ending.chain(self.client.next_deadline()).min()
+    }
+
+    fn on_wake(&mut self) {
+        let now = self.clock.now().mono;
+        let late = |owned: &Owned| matches!(owned.state, Lifecycle::Ending { until, .. } if until <= now);
+        let gone: Vec<NodeId> = self.nodes.iter().filter(|(_, owned)| late(owned)).map(|(node, _)| *node).collect();
+        for node in gone {
+            self.on_gone(node);
+        }
+        let acts = self.client.on_wake(now);
+        self.act(None, acts);
+    }
+
+    async fn on_link(&mut self, event: LinkEvent) {
+        match event {
+            LinkEvent::Up => {
+                self.up = true;
+                self.send(&Frame::Cluster(self.cluster.clone()));
+                self.send(&Frame::Links { cut: self.cut.iter().copied().collect() });
+                if std::mem::take(&mut self.lost) {
+                    self.record(None, None, Body::Gap { missing: None });
+                    self.record_state();
+                }
+            }
+            LinkEvent::Down => {
+                self.lost |= self.up;
+                self.up = false;
+            }
+            LinkEvent::Frame(frame) => self.on_frame(frame).await,
+        }
+    }
+
+    async fn on_frame(&mut self, frame: Frame) {
+        match frame {
+            Frame::Command { number, command } => match self.carry_out(number, command).await {
+                Ok(Progress::Done) => self.done(number, None),
+                Ok(Progress::Later) => {}
+                Err(problem) => self.done(number, Some(problem)),
+            },
+            Frame::Answer(answer) => {
+                let first = self.record(None, Some(answer.id), Body::Delivered { message: answer.id });
+                let acts = self.client.on_answer(self.clock.now().mono, answer.number, answer.outcome);
+                self.act(Some(first), acts);
+            }
+            Frame::Returned { message, reason } => {
+                self.record(None, Some(message), Body::Dropped { message, reason });
+            }
+            Frame::Resync { round } => {
+                self.publish();
+                self.record_state();
+                let records = std::mem::take(&mut self.unpublished);
+                let at = self.clock.global(self.clock.now().mono);
+                self.send(&Frame::Records(Records { round: Some(round), at, records }));
+            }
+            Frame::Left(node) => self.on_gone(node),
+            Frame::Hello(_)
+            | Frame::Welcome(_)
+            | Frame::Cluster(_)
+            | Frame::Peer(_)
+            | Frame::Request(_)
+            | Frame::Read(_)
+            | Frame::Records(_)
+            | Frame::Done { .. }
+            | Frame::Links { .. }
+            | Frame::Joined(_)
+            | Frame::Problem(_) => {}
+        }
+    }
+
+    /// Does what the client wants done.
+    fn act(&mut self, cause: Option<RecordId>, acts: Vec<Act>) {
+        for act in acts {
+            match act {
+                Act::Ask { to, text, attempt, request } => {
+                    let (client, number) = match &request {
+                        RequestKind::Propose(proposal) => (proposal.client, proposal.number),
+                        RequestKind::Read(read) => (read.client, read.number),
+                    };
+                    let body = Body::Asked { client, number, to, operation: text, attempt };
+                    let id = self.record(None, cause, body);
+                    self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
+                    // The record goes first: a node's answer must not be in the stream before the question.
+                    self.publish();
+                    let frame = match request {
+                        RequestKind::Propose(proposal) => Frame::Request(Request { to, id, proposal }),
+                        RequestKind::Read(request) => Frame::Read(Question { to, id, request }),
+                    };
+                    if !self.send(&frame) {
+                        let reason = DropReason::ReceiverDown;
+                        self.record(None, Some(id), Body::Dropped { message: id, reason });
+                    }
+                }
+                Act::Tell { number, verdict, result } => {
+                    self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
+                }
+            }
+        }
+    }
+
+    /// Handles the end of a node's connection. If the node was killed, the stream now holds all that it published.
+    fn on_gone(&mut self, node: NodeId) {
+        let Some(owned) = self.nodes.get_mut(&node) else { return };
+        if let Lifecycle::Ending { order, .. } = owned.state {
+            owned.state = Lifecycle::Down;
+            let survived = owned.store.memory.last_ticket();
+            let crashed = self.record(Some(node), None, Body::Crashed { survived });
+            self.record_down(node, Some(crashed));
+            self.done(order, None);
+        }
+    }
+
+    fn start(&mut self, node: NodeId) -> Result<(), HostError> {
+        let hello = Hello {
+            role: Role::Node(node),
+            room: self.settings.room.clone(),
+            token: self.settings.node_token.clone(),
+            cluster: Some(self.cluster.id),
+        };
+        let settings = NodeSettings {
+            node,
+            cluster: self.cluster.id,
+            config: self.settings.config.clone(),
+            relay: Some(Address { url: self.settings.url.clone(), hello }),
+            seed: random_seed()?,
+            clock: self.clock,
+        };
+        if let Some(owned) = self.nodes.get_mut(&node) {
+            let store = owned.store.open().map_err(StartError::from);
+            let started = store.and_then(|store| Node::start(settings, store));
+            let started = started.map_err(|error| HostError::Node(node, error))?;
+            owned.state = Lifecycle::Running { node: started, paused: false };
+        }
+        Ok(())
+    }
+}

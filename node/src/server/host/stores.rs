@@ -1,0 +1,127 @@
+//! The stores of the host's nodes.
+//!
+//! A node's store lives in memory, so that the page can show what a crashed node has kept. With a data folder, every
+//! write reaches the disk first, and the cluster outlives the process.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::types::NodeId;
+
+use super::HostError;
+use crate::os::entropy::random_seed;
+use crate::storage::disk::{Disk, DiskFaults, DiskSettings, DiskStore, Identity};
+use crate::storage::store::{MemoryStore, Store, StoreError};
+
+/// The page's cluster holds a few megabytes.
+const SEGMENT_BYTES: u64 = 4 << 20;
+
+/// The file that names a data folder's cluster, its voters and its spare nodes. It is written after their stores.
+const CLUSTER_FILE: &str = "cluster";
+
+/// What one node keeps between its starts.
+pub(super) struct Kept {
+    pub(super) memory: MemoryStore<HardState>,
+    folder: Option<DiskSettings>,
+    /// The disk of the running node, and how long each of its writes waits.
+    disk: Disk,
+    delay: Duration,
+}
+
+/// The store of one start, whose incarnation is counted already.
+pub(super) struct Opened {
+    memory: MemoryStore<HardState>,
+    disk: Option<DiskStore<HardState>>,
+}
+
+/// Finds or makes the cluster's id and its nodes' stores.
+pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<Kept>), HostError> {
+    let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
+    let file = data.map(|data| data.join(CLUSTER_FILE));
+    let unusable = |problem: String| HostError::Data(data.unwrap_or(Path::new("")).into(), problem);
+    let found = file.as_ref().and_then(|file| std::fs::read_to_string(file).ok());
+    let id = match found.as_ref().map(|text| text.trim().split_once(' ')) {
+        None if data.is_some_and(|data| data.read_dir().is_ok_and(|mut files| files.next().is_some())) => {
+            return Err(unusable("it holds other files; choose an empty folder".into()));
+        }
+        None => random_seed()?,
+        Some(Some((id, kept))) if kept == shape => u64::from_str_radix(id, 16).unwrap_or_default(),
+        Some(kept) => {
+            let kept = kept.unwrap_or_default().1;
+            return Err(unusable(format!(
+                "it holds another cluster; start that with {kept}, or choose an empty folder"
+            )));
+        }
+    };
+    let mut stores = Vec::new();
+    for node in nodes.iter().copied() {
+        let image = DiskImage::formatted(id, node, Membership::of(voters.to_vec()));
+        let identity = Identity { cluster: id, node, key: [0; 32], protocol: "raft".into() };
+        let settings = |data: &Path| DiskSettings::new(data.join(node.to_string()), identity);
+        let folder = data.map(settings).map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
+        if let (Some(folder), None) = (&folder, &found) {
+            DiskStore::init(folder, &image).map_err(|error| unusable(error.to_string()))?;
+        }
+        stores.push(Kept { memory: MemoryStore::new(image), folder, disk: Disk::default(), delay: Duration::ZERO });
+    }
+    if let (Some(file), None) = (&file, &found) {
+        let write = || std::fs::write(file, format!("{id:016x} {shape}\n"));
+        write().and_then(|()| std::fs::File::open(file)?.sync_all()).map_err(|error| unusable(error.to_string()))?;
+    }
+    Ok((id, stores))
+}
+
+impl Kept {
+    /// Opens the store for a start, and reads the disk if there is one.
+    pub(super) fn open(&mut self) -> Result<Opened, StoreError> {
+        let mut disk = self.folder.clone().map(DiskStore::new);
+        match &mut disk {
+            Some(disk) => self.memory = MemoryStore::new(disk.open()?),
+            None => drop(self.memory.open()?),
+        }
+        let opened = Opened { memory: self.memory.clone(), disk };
+        self.disk = opened.disk();
+        self.slow(self.delay);
+        Ok(opened)
+    }
+
+    /// Delays each write, in this start and later ones. A delay of an hour or more is a disk that hangs.
+    pub(super) fn slow(&mut self, delay: Duration) {
+        self.delay = delay;
+        let hangs = delay >= Duration::from_secs(3_600);
+        self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
+    }
+
+    /// Lets the write under way finish, so that the node can end.
+    pub(super) fn release(&self) {
+        self.disk.set_faults(DiskFaults::default());
+    }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+impl Store<HardState> for Opened {
+    fn open(&mut self) -> Result<DiskImage<HardState>, StoreError> {
+        Ok(self.memory.image())
+    }
+
+    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
+        self.disk.as_mut().map_or(Ok(()), |disk| disk.write(batch))?;
+        self.memory.write(batch)
+    }
+
+    fn idle(&mut self) -> Result<(), StoreError> {
+        self.disk.as_mut().map_or(Ok(()), Store::idle)
+    }
+
+    fn disk(&self) -> Disk {
+        self.disk.as_ref().map_or_else(|| self.memory.disk(), Store::disk)
+    }
+}

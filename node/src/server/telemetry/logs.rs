@@ -1,0 +1,73 @@
+//! Structured logs: one JSON object a line, on standard error.
+//!
+//! Each line has `time` (RFC 3339, UTC), `level`, `target`, `message` and the event's fields, in this order.
+
+use std::fmt;
+
+use tracing::level_filters::LevelFilter;
+use tracing::{Event, Subscriber};
+use tracing_serde::fields::AsMap as _;
+use tracing_subscriber::Registry;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, MakeWriter};
+
+const VARIABLE: &str = "QUORUMSCOPE_LOG";
+
+/// Sends this process's logs to standard error. `QUORUMSCOPE_LOG` sets the level: `off`, `error`, `warn`, `info` (the
+/// default), `debug` or `trace`. A second call changes nothing.
+pub fn init_logs() {
+    let asked = std::env::var(VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
+    let level = if let Some(Ok(level)) = asked { level } else { LevelFilter::INFO };
+    let is_first = tracing::subscriber::set_global_default(json_lines(level, std::io::stderr)).is_ok();
+    if is_first && matches!(asked, Some(Err(_))) {
+        tracing::warn!("{VARIABLE} must be off, error, warn, info, debug or trace; using info");
+    }
+}
+
+/// Writes each event up to `level`. It ignores a failed write, so a closed standard error does not stop the node.
+fn json_lines(level: LevelFilter, to: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Subscriber {
+    let builder = tracing_subscriber::fmt().log_internal_errors(false);
+    builder.with_max_level(level).with_writer(to).event_format(JsonLine).finish()
+}
+
+/// The library's own JSON has other names and another order. `quorumscope open` reads this layout.
+struct JsonLine;
+
+impl FormatEvent<Registry, DefaultFields> for JsonLine {
+    fn format_event(&self, _: &FmtContext<Registry, DefaultFields>, mut line: Writer, event: &Event) -> fmt::Result {
+        let (level, target) = (event.metadata().level().as_str().to_ascii_lowercase(), event.metadata().target());
+        let fields = serde_json::to_string(&event.field_map()).map_err(|_| fmt::Error)?;
+        write!(line, r#"{{"time":""#)?;
+        SystemTime.format_time(&mut line)?;
+        writeln!(line, r#"","level":"{level}","target":"{target}",{}"#, fields.trim_start_matches('{'))
+    }
+}
+
+/// A subscriber that writes to this file.
+#[cfg(test)]
+pub(crate) fn to_file(level: LevelFilter, file: &tempfile::NamedTempFile) -> impl Subscriber + use<> {
+    json_lines(level, file.reopen().unwrap())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn an_event_is_one_line_of_json_with_typed_fields_and_its_time_in_utc() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        tracing::subscriber::with_default(to_file(LevelFilter::INFO, &file), || {
+            tracing::debug!("below the level");
+            tracing::warn!(target: "here", term = 3, peer = %"n\"2", "two\nlines");
+        });
+        let written = std::fs::read_to_string(&file).unwrap();
+        let line: Value = serde_json::from_str(&written).unwrap();
+        let time = line["time"].as_str().unwrap();
+        assert_eq!(time.replace(|c: char| c.is_ascii_digit(), "0"), "0000-00-00T00:00:00.000000Z");
+        let rest = r#""level":"warn","target":"here","message":"two\nlines","term":3,"peer":"n\"2""#;
+        assert_eq!(written, format!("{{\"time\":\"{time}\",{rest}}}\n"));
+    }
+}

@@ -1,0 +1,256 @@
+//! The table of metrics, and its Prometheus text.
+//!
+//! A metric's name is its OpenTelemetry name. The Prometheus name follows OpenTelemetry's translation: underscores for
+//! dots, then the unit, then `_total` for a counter. A node with several groups reports each replica's rows with the
+//! label `group`.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Write as _};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use quorumscope_core::protocol::Role;
+use quorumscope_core::record::Detail;
+
+use crate::net::peers::Peers;
+use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Reading};
+use crate::node::signatures;
+
+/// The gauges for latency and throughput cover at least this long.
+const WINDOW: Duration = Duration::from_secs(10);
+
+const ROLES: [Role; 6] =
+    [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Learner, Role::Observer];
+
+pub(crate) struct Metric {
+    pub(crate) name: &'static str,
+    /// In UCUM: `s`, `By`, or empty.
+    pub(crate) unit: &'static str,
+    pub(crate) help: &'static str,
+    pub(crate) value: Value,
+    group: Option<String>,
+}
+
+/// A label's values need no escapes: they are numbers, or names from the code.
+pub(crate) enum Value {
+    Counter(f64),
+    Gauge(f64),
+    /// A label's name, and a counter for each of its values.
+    Counters(&'static str, Vec<(String, f64)>),
+    /// A label's name, and a gauge for each of its values.
+    Gauges(&'static str, Vec<(String, f64)>),
+    /// Counts by [`LATENCY_BOUNDS_US`], not cumulative, and the sum in seconds.
+    Latency([u64; LATENCY_BOUNDS_US.len() + 1], f64),
+}
+
+/// A metric's name, unit, help and value.
+pub(crate) type Row = (&'static str, &'static str, &'static str, Value);
+
+/// Two earlier readings of a replica's counters.
+type Earlier = [(Instant, Counters); 2];
+
+/// Reads metrics. It remembers two earlier readings of each group, for the gauges that cover a recent window.
+pub(crate) struct Meter {
+    started: Instant,
+    earlier: Mutex<BTreeMap<Option<String>, Earlier>>,
+}
+
+/// What happened within the window.
+#[derive(Debug, PartialEq)]
+struct Recent {
+    mean_s: f64,
+    p99_s: f64,
+    per_second: f64,
+}
+
+impl Meter {
+    pub(crate) fn new() -> Self {
+        Self { started: Instant::now(), earlier: Mutex::default() }
+    }
+
+    /// All metrics of a key-value node.
+    pub(crate) fn read(&self, peers: &Peers, reading: Reading) -> Vec<Metric> {
+        let mut metrics = Metric::all(None, byzantine(&reading.now));
+        metrics.extend(self.replicas(peers, &[reading]));
+        metrics
+    }
+
+    /// The metrics that every kind of node has.
+    pub(crate) fn replicas(&self, peers: &Peers, readings: &[Reading]) -> Vec<Metric> {
+        let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
+        let links =
+            ("consensus.peer.connected", "", "1 if the peer is connected.", Value::Gauges("peer", peers.collect()));
+        let rows = |reading: &Reading| {
+            let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
+            Metric::all(reading.group.as_deref(), replica(reading, &recent))
+        };
+        readings.iter().flat_map(rows).chain(Metric::all(None, [links])).collect()
+    }
+
+    fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> Recent {
+        let mut groups = self.earlier.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = groups.entry(group).or_insert_with(|| [(); 2].map(|()| (self.started, Counters::default())));
+        if at.duration_since(earlier[1].0) >= WINDOW {
+            earlier[0] = std::mem::replace(&mut earlier[1], (at, now.clone()));
+        }
+        let (since, then) = &earlier[0];
+        let counts = now.latency.iter().zip(then.latency).map(|(now, then)| now.saturating_sub(then));
+        let total: u64 = counts.clone().sum();
+        if total == 0 {
+            return Recent { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 };
+        }
+        let mut seen = 0;
+        let bucket = counts.take_while(|count| {
+            seen += count;
+            seen * 100 < total * 99
+        });
+        Recent {
+            mean_s: seconds(now.latency_us.saturating_sub(then.latency_us)) / total as f64,
+            p99_s: seconds(LATENCY_BOUNDS_US[bucket.count().min(LATENCY_BOUNDS_US.len() - 1)]),
+            per_second: total as f64 / at.duration_since(*since).as_secs_f64().max(0.001),
+        }
+    }
+}
+
+#[rustfmt::skip]
+fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
+    let (status, totals, disk) = (&now.status, &now.counters, disk.usage());
+    let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
+    let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
+    vec![
+        ("consensus.term", "", "The node's term or view.", gauge(status.term.0)),
+        ("consensus.role", "", "1 for the node's role.", Value::Gauges("role", roles.into())),
+        ("consensus.has_leader", "", "1 if the node knows a leader.", gauge(status.leader.is_some().into())),
+        ("consensus.commit_index", "", "The highest index known to be committed.", gauge(status.commit.0)),
+        ("consensus.applied_index", "", "The highest applied index.", gauge(status.applied.0)),
+        ("consensus.durable_index", "", "The highest index on this node's disk.", gauge(status.durable.0)),
+        ("consensus.voters", "", "Voting members.", gauge(now.members.voters.len() as u64)),
+        ("consensus.elections", "", "Elections in which the node was a candidate.", counter(totals.elections)),
+        ("consensus.view_changes", "", "Times the node learned of a new leader or primary.", counter(totals.leader_changes)),
+        ("consensus.proposals.submitted", "", "Commands submitted to this node.", counter(totals.submitted)),
+        ("consensus.proposals.committed", "", "Submitted commands that committed.", counter(totals.committed)),
+        ("consensus.proposals.rejected", "", "Submitted commands that the node refused.", counter(totals.rejected)),
+        ("consensus.proposals.pending", "", "Requests that wait for an answer.", gauge(now.pending)),
+        ("consensus.reads", "", "Reads answered without a log entry.", counter(totals.reads)),
+        ("consensus.commit.latency", "s", "Time from submission to commit.", latency(totals)),
+        ("consensus.commit.latency_mean", "s", "The mean of recent commit latencies.", Value::Gauge(recent.mean_s)),
+        ("consensus.commit.latency_p99", "s", "The bucket bound that covers 99 % of recent commits.", Value::Gauge(recent.p99_s)),
+        ("consensus.throughput", "", "Recent commits a second, of commands submitted here.", Value::Gauge(recent.per_second)),
+        ("consensus.replication.lag_entries", "", "Committed entries that a follower lacks. Only a leader reports it.", Value::Gauges("peer", lags.collect())),
+        ("consensus.rpc.failures", "", "Messages that the node could not send or decode.", counter(totals.messages_lost)),
+        ("consensus.snapshots", "", "Snapshots made or received.", counter(totals.snapshots)),
+        ("consensus.snapshot.index", "", "The index of the newest snapshot.", gauge(now.snapshot_index.0)),
+        ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(now.snapshot_bytes)),
+        ("consensus.disk.syncs", "", "Syncs of the log.", counter(disk.syncs)),
+        ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
+        ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
+        ("consensus.disk.free", "By", "Free space in the data folder's file system.", gauge(disk.free_bytes)),
+        ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
+        ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
+        ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),
+    ]
+}
+
+#[rustfmt::skip]
+fn byzantine(now: &Observed) -> Vec<Row> {
+    let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
+    vec![
+        ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
+        ("consensus.byzantine.convictions", "", "Replicas convicted of a lie.", gauge(convicted)),
+        ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
+        ("consensus.protocol.switches", "", "Switches of the hybrid between its modes.", counter(totals.switches)),
+        ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(now.threat() as u64)),
+    ]
+}
+
+/// The text format of Prometheus, version 0.0.4. It wants all series of a name together, after one head.
+pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
+    metrics.sort_by_key(|metric| (metric.name, metric.unit));
+    let (mut text, mut last) = (String::new(), None);
+    for metric in &metrics {
+        let is_first = last.replace((metric.name, metric.unit)) != Some((metric.name, metric.unit));
+        metric.write(is_first, &mut text).expect("a string takes all that is written");
+    }
+    text
+}
+
+impl Metric {
+    /// The metrics of one group, or of the whole node.
+    pub(crate) fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
+        let metric = |(name, unit, help, value)| Self { name, unit, help, value, group: group.map(str::to_owned) };
+        rows.into_iter().map(metric).collect()
+    }
+
+    fn write(&self, with_head: bool, text: &mut String) -> fmt::Result {
+        let unit = match self.unit {
+            "s" => "_seconds",
+            "By" => "_bytes",
+            _ => "",
+        };
+        let (kind, suffix) = match self.value {
+            Value::Counter(_) | Value::Counters(..) => ("counter", "_total"),
+            Value::Gauge(_) | Value::Gauges(..) => ("gauge", ""),
+            Value::Latency(..) => ("histogram", ""),
+        };
+        let name = format!("{}{unit}{suffix}", self.name.replace('.', "_"));
+        if with_head {
+            writeln!(text, "# HELP {name} {}\n# TYPE {name} {kind}", self.help)?;
+        }
+        let mut line = |part: &str, label: Option<(&str, &str)>, value: f64| {
+            let labels = self.group.as_deref().map(|group| ("group", group)).into_iter().chain(label);
+            match labels.map(|(label, key)| format!("{label}=\"{key}\"")).collect::<Vec<_>>().join(",").as_str() {
+                "" => writeln!(text, "{name}{part} {value}"),
+                labels => writeln!(text, "{name}{part}{{{labels}}} {value}"),
+            }
+        };
+        match &self.value {
+            Value::Counter(value) | Value::Gauge(value) => line("", None, *value),
+            Value::Counters(label, values) | Value::Gauges(label, values) => {
+                values.iter().try_for_each(|(key, value)| line("", Some((label, key)), *value))
+            }
+            Value::Latency(counts, sum) => {
+                let bounds = LATENCY_BOUNDS_US.map(|bound| seconds(bound).to_string());
+                let mut total = 0;
+                for (count, bound) in counts.iter().zip(bounds.iter().map(String::as_str).chain(["+Inf"])) {
+                    total += count;
+                    line("_bucket", Some(("le", bound)), total as f64)?;
+                }
+                line("_sum", None, *sum)?;
+                line("_count", None, total as f64)
+            }
+        }
+    }
+}
+
+pub(crate) fn counter(count: u64) -> Value {
+    Value::Counter(count as f64)
+}
+
+pub(crate) fn gauge(count: u64) -> Value {
+    Value::Gauge(count as f64)
+}
+
+pub(crate) fn latency(totals: &Counters) -> Value {
+    Value::Latency(totals.latency, seconds(totals.latency_us))
+}
+
+pub(crate) fn seconds(micros: u64) -> f64 {
+    micros as f64 / 1e6
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recent_gauges_forget_what_precedes_their_window() {
+        let meter = Meter::new();
+        let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
+        let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
+        (counters.latency[0], counters.latency[3], counters.latency[12]) = (98, 1, 1);
+        assert_eq!(recent(1, &counters), Recent { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
+        (counters.latency[14], counters.latency_us) = (1, 9_000_000);
+        assert_eq!(recent(2, &counters), Recent { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });
+        assert_eq!(recent(3, &counters), Recent { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 });
+    }
+}

@@ -1,0 +1,111 @@
+//! What a generated file gives, and what each mistake in it says.
+
+use super::*;
+use crate::setup::keys::{self, Plan};
+
+fn generated() -> (tempfile::TempDir, PathBuf) {
+    let dir = tempfile::tempdir().unwrap();
+    let path = keys::generate(dir.path(), &Plan::default()).unwrap().remove(0);
+    (dir, path)
+}
+
+fn with(path: &Path, variables: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
+    NodeConfig::load_with(path, variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).into())))
+}
+
+#[test]
+fn paths_are_relative_to_the_file_and_debug_shows_no_secret() {
+    let (dir, path) = generated();
+    let config = with(&path, &[]).unwrap();
+    assert_eq!(config.node.data, dir.path().join("n1/data"));
+    assert_eq!(config.cluster.with_role(Role::Voter), [1, 2, 3].map(NodeId));
+    let hex: String = config.secret().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let shown = format!("{config:?}");
+    assert!(!shown.contains(&hex) && !shown.contains(&format!("{:?}", config.secret())), "{shown}");
+}
+
+#[test]
+fn the_environment_overrides_the_file_and_other_variables_are_ignored() {
+    let (_dir, path) = generated();
+    let variables = [
+        ("NODE_ALLOW_FAULTS", "true"),
+        ("NODE_LISTEN_API", "0.0.0.0:1"),
+        ("CLUSTER_NAME", "12"),
+        ("CONSENSUS_SNAPSHOT_THRESHOLD", "500"),
+        ("CONSENSUS_HEARTBEAT", "20ms"),
+        ("FEDERATION_TLS_API", "true"),
+        ("TELEMETRY_SAMPLE_ONE_IN", "7"),
+        ("BIN", "x"),
+        ("CLIENT", "y"),
+    ];
+    let config = with(&path, &variables).unwrap();
+    assert!(config.node.allow_faults && config.federation.tls.api);
+    assert_eq!((config.node.listen_api.port(), config.cluster.name.as_str()), (1, "12"));
+    assert_eq!((config.consensus.snapshot_threshold, config.telemetry.sample_one_in), (Some(500), Some(7)));
+    assert_eq!(config.consensus.heartbeat, Some(Duration::from_millis(20)));
+}
+
+#[test]
+fn a_wrong_override_names_its_variable() {
+    let (_dir, path) = generated();
+    for (name, value, says) in [
+        ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
+        ("NODE_ALLOW_FAULTS", "yes", "write true, false"),
+        ("NODE_MAX_FORMAT", "300", "300"),
+        ("RELAY_URL", "ws://a:1", "set both or neither"),
+        ("NODE_ID", "n9", "n9 is not a member"),
+        ("CONSENSUS_HEARTBEAT", "50", "as in 150ms"),
+        ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),
+    ] {
+        let error = with(&path, &[(name, value)]).unwrap_err();
+        assert!(error.place == format!("QUORUMSCOPE_{name}") && error.problem.contains(says), "{error}");
+    }
+}
+
+#[test]
+fn a_mistake_in_the_file_names_its_line() {
+    let (_dir, path) = generated();
+    let good = std::fs::read_to_string(&path).unwrap();
+    for (right, wrong, says) in [
+        ("data =", "date =", "unknown key `date`, expected one of `id`, `data`"),
+        ("\"raft\"", "\"zab\"", "unknown value `zab`"),
+        ("\"raft\"", "raft", "quoted"),
+        ("id = \"n3\"", "id = \"n2\"", "n2 is listed twice"),
+        ("id = \"n3\"", "id = 3", "as in \"n1\""),
+        ("peer = \"127.0.0.1:7202\"", "peer = \"here\"", "write host:port"),
+        ("http://127.0.0.1:7102", "127.0.0.1:7102", "write http://host:port"),
+        ("\"node.key\"", "\"../n2/node.key\"", "is not the key that [cluster] lists for n1"),
+        ("\"node.key\"", "\"node.crt\"", "holds no Ed25519 key"),
+        ("profile = \"lan\"", "heartbeat = 50", "as in \"150ms\""),
+        ("profile = \"lan\"", "heartbeat = \"1s\"\nelection_timeout = \"1s\"", "not below election_timeout"),
+        ("[federation.tls]\nca = \"ca.crt\"", "[federation.tls]", "`ca` is missing"),
+    ] {
+        std::fs::write(&path, good.replacen(right, wrong, 1)).unwrap();
+        let line = 1 + good[..good.find(right).unwrap()].matches('\n').count();
+        let error = with(&path, &[]).unwrap_err();
+        assert!(
+            error.place == format!("{}:{line}", path.display()) && error.problem.contains(says),
+            "{wrong}: {error}"
+        );
+    }
+}
+
+#[test]
+fn a_signer_is_limited_to_its_operations_and_prefixes() {
+    let (_dir, path) = generated();
+    let key = "ab".repeat(32);
+    let signers = format!("signers = [{{ subject = 'bob', key = '{key}', allow = ['set'], prefixes = ['b/'] }}]");
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();
+    let bob = with(&path, &[]).unwrap().federation.security.signers.remove(0);
+    assert!(
+        bob.allows(Operation::Set, "b/1") && !bob.allows(Operation::Set, "a") && !bob.allows(Operation::Get, "b/1")
+    );
+}
+
+#[test]
+fn a_duration_needs_a_unit_and_cannot_overflow() {
+    assert_eq!(parse_duration("24h"), Ok(Duration::from_secs(86_400)));
+    for wrong in ["", "5", "ms", "-1s", "1.5s", "1 s", "5é", "18446744073709551615d", "99999999999999999999s"] {
+        assert!(parse_duration(wrong).is_err(), "{wrong}");
+    }
+}

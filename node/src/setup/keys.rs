@@ -1,0 +1,348 @@
+//! How does a cluster get its keys, certificates, tokens and configuration files?
+//!
+//! [`generate`] fills a folder. Each subfolder `nK` is all that one machine needs. The rest stays with the operator:
+//! `ca.key` admits nodes ([`add`]), `token.key` admits clients ([`token`]), and `cluster.toml` records every node id
+//! that was issued, so that none is issued twice.
+
+mod authority;
+mod files;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::NodeId;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::os::entropy::NoEntropy;
+use crate::setup::config::{
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, split_address,
+};
+pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
+use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
+pub(crate) use authority::Authority;
+use files::Files;
+
+/// Node K serves REST on the base port + K, and peers this much higher. A new cluster has fewer nodes.
+const PEER_PORT_OFFSET: u16 = 100;
+
+/// How long `admin.token` is valid.
+const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
+
+/// The cluster that [`generate`] describes.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The number of voters, in each region if there are regions. They get the first ids after the gateways.
+    pub nodes: u16,
+    /// The number of observers, in addition to the voters.
+    pub observers: u16,
+    /// The nodes take these zones in turn.
+    pub zones: Vec<String>,
+    /// The consensus protocol.
+    pub protocol: ProtocolKind,
+    /// Node K serves REST on `port + K` and peers on `port + 100 + K`.
+    pub port: u16,
+    /// One host for all nodes, one for each region, or one for each node.
+    pub hosts: Vec<String>,
+    /// The emulated one-way delay between regions, or else between zones.
+    pub latency: Option<Duration>,
+    /// The [name](crate::setup::backup::name) of the backup from which the cluster begins.
+    pub backup: Option<String>,
+    /// What each node offers to agents, if the cluster is a federation.
+    pub agents: Option<Capacity>,
+    /// The number of groups for sharded keys, if the cluster is sharded.
+    pub shards: Option<u16>,
+    /// The regions of a federation that has some.
+    pub regions: Regions,
+}
+
+/// Why keys cannot be made or read.
+#[derive(Debug, thiserror::Error)]
+pub enum KeysError {
+    /// A wrong request. The text says what is right.
+    #[error("{0}")]
+    Input(String),
+    /// A file is in the way.
+    #[error("{} exists, and keys are never overwritten; choose another folder", .0.display())]
+    Exists(PathBuf),
+    /// `cluster.toml` is missing or wrong.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A key file is missing or wrong.
+    #[error(transparent)]
+    Key(#[from] KeyFileError),
+    /// A file cannot be read or written.
+    #[error("{}: {error}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The operating system's answer.
+        error: io::Error,
+    },
+    /// The operating system gives no random bytes.
+    #[error(transparent)]
+    Entropy(#[from] NoEntropy),
+    /// A certificate cannot be encoded.
+    #[error("cannot make a certificate: {0}")]
+    Crypto(String),
+}
+
+impl KeysError {
+    fn at(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |error| Self::File { path: path.to_owned(), error }
+    }
+}
+
+impl Default for Plan {
+    /// Three Raft voters on the loopback address, from port 7100.
+    fn default() -> Self {
+        let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
+        Self {
+            nodes: 3,
+            observers: 0,
+            zones: Vec::new(),
+            protocol,
+            port: 7100,
+            hosts,
+            latency: None,
+            backup: None,
+            agents: None,
+            shards: None,
+            regions: Regions::default(),
+        }
+    }
+}
+
+impl Plan {
+    /// The zone and the role of each node, in the order of their ids. A gateway's zone is its region.
+    fn places(&self) -> Vec<(Option<String>, Role)> {
+        let (regions, mut zones) = (&self.regions.0, self.zones.iter().cycle());
+        let roles = std::iter::repeat_n(Role::Voter, self.nodes.into());
+        let roles = roles.chain(std::iter::repeat_n(Role::Observer, self.observers.into()));
+        let nodes = roles.flat_map(|role| vec![(zones.next().cloned(), role); regions.len().max(1)]);
+        regions.iter().map(|region| (Some(region.clone()), Role::Voter)).chain(nodes).collect()
+    }
+
+    fn check(&self) -> Result<(), KeysError> {
+        let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
+        crate::setup::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
+        self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
+        let (total, regions) = (self.places().len(), self.regions.0.len());
+        let name = |zone: &String| {
+            (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        let problem = if self.nodes == 0 || total >= usize::from(PEER_PORT_OFFSET) {
+            "a cluster has at least 1 voter and at most 99 nodes; change --nodes or --observers".into()
+        } else if ![1, regions.max(1), total].contains(&self.hosts.len()) {
+            format!("{} hosts do not fit {total} nodes; name one host for all, or one for each", self.hosts.len())
+        } else if !self.zones.iter().all(name) {
+            format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
+        } else if self.backup.is_some() && self.protocol.is_byzantine() {
+            "only a raft or paxos cluster begins from a backup; change --protocol".into()
+        } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
+            "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
+        } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
+            "latency applies between zones; add --zones a,b,c".into()
+        } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
+            "the latency is too long; write at most 1s".into()
+        } else {
+            return Ok(());
+        };
+        Err(KeysError::Input(problem))
+    }
+}
+
+/// Writes a new cluster into `dir`, and returns the path of each `node.toml`. It formats no data folder.
+///
+/// # Errors
+/// The plan is wrong, one of the files exists, or a file cannot be written. No file is changed then.
+pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
+    plan.check()?;
+    let id = crate::os::entropy::random_seed()?;
+    let name =
+        dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
+    let mut cluster = Cluster {
+        id,
+        name,
+        protocol: plan.protocol,
+        backup: plan.backup.clone(),
+        agents: plan.agents,
+        shards: plan.shards,
+        regions: plan.regions.clone(),
+        members: Vec::new(),
+        others: Vec::new(),
+    };
+    let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
+    let mut keys = Vec::new();
+    for ((number, (zone, role)), host) in (1..).zip(plan.places()).zip(plan.hosts.iter().cycle()) {
+        let key = SecretKey::generate()?;
+        let member = member(NodeId(number), host, plan.port, tls, key.public())?;
+        cluster.members.push(Member { zone, role, ..member });
+        keys.push(key);
+    }
+
+    let (ca_key, token_key) = (SecretKey::generate()?, SecretKey::generate()?);
+    let authority = Authority::new(id, &ca_key)?;
+    let ca = authority.certificate()?;
+    let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME).sign(&token_key);
+    let mut files = Files::default();
+    files.key(dir.join("ca.key"), &ca_key);
+    files.public(dir.join("ca.crt"), ca.clone());
+    files.key(dir.join("token.key"), &token_key);
+    files.secret(dir.join("admin.token"), admin + "\n");
+    let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));
+    let clients: BTreeMap<_, _> = firsts.map(|first| (client_file(dir, &plan.regions, first.id), first.id)).collect();
+    clients.into_iter().for_each(|(path, node)| files.public(path, files::client(&cluster.seen_by(node))));
+    let shared = Shared { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
+    let folders = cluster.members.iter().zip(&keys).map(|(member, key)| shared.folder(member, key, &mut files));
+    let paths = folders.collect::<Result<_, _>>()?;
+    files.public(dir.join("cluster.toml"), files::cluster(&cluster));
+    files.create()?;
+    Ok(paths)
+}
+
+/// Writes the folder of one more node, with the next id and the role `joining`, and returns its `node.toml`.
+///
+/// The host may be left out if all members share one. The files of other nodes stay as they are; `client.toml` gets
+/// the new endpoint. A federation with regions needs `region`, and the node gets the next id of that region.
+///
+/// # Errors
+/// `dir` is not from [`generate`], the host or the region is wrong, or a file cannot be written.
+pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
+    let record = dir.join("cluster.toml");
+    let mut cluster = Cluster::load(&record)?;
+    if cluster.shards.is_some() {
+        return Err(KeysError::Input("a sharded cluster keeps its first nodes; generate a new one".into()));
+    }
+    Plan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..Plan::default() }.check()?;
+    let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
+        let (host, port) = split_address(last.api.rsplit('/').next()?)?;
+        let base = port.checked_sub(last.id.0.try_into().ok()?)?;
+        Some((NodeId(last.id.0 + 1), host, base, last.api.starts_with("https:")))
+    });
+    let unusable = || KeysError::Input(format!("{} was edited and gives no base port; restore it", record.display()));
+    let (id, last_host, base, tls) = next.ok_or_else(unusable)?;
+    let mut ids = (id.0..).map(NodeId).take(cluster.regions.0.len().max(1));
+    let id = ids.find(|id| cluster.regions.name_of(*id) == region).ok_or_else(|| match &cluster.regions.0[..] {
+        [] => KeysError::Input("this cluster has no regions; leave out --region".into()),
+        names => KeysError::Input(format!("name the node's region with --region: one of {}", names.join(", "))),
+    })?;
+    let shares = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
+    if host.is_none() && !cluster.members.iter().all(shares) {
+        return Err(KeysError::Input("the members have different hosts; name the new one with --host".into()));
+    }
+    let (host, key) = (host.unwrap_or(last_host), SecretKey::generate()?);
+    let member = member(id, host, base, tls || !files::is_loopback(host), key.public())?;
+    let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };
+    cluster.members.push(member.clone());
+
+    let authority = Authority::new(cluster.id, &SecretKey::read(&dir.join("ca.key"))?)?;
+    let ca = dir.join("ca.crt");
+    let ca = std::fs::read_to_string(&ca).map_err(KeysError::at(&ca))?;
+    let token_key = SecretKey::read(&dir.join("token.key"))?.public();
+    let mut files = Files::default();
+    let shared = Shared { dir, cluster: &cluster, authority, ca, token_key, latency: None };
+    let path = shared.folder(&member, &key, &mut files)?;
+    files.create()?;
+    files::replace(&record, &files::cluster(&cluster))?;
+    // The operator may have edited or removed this file, so only its list changes.
+    let client = client_file(dir, &cluster.regions, id);
+    if let Ok(text) = std::fs::read_to_string(&client) {
+        files::replace(&client, &text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1))?;
+    }
+    Ok(path)
+}
+
+/// The file in `dir` for clients of this node's federation: `client.toml`, or `client-REGION.toml` for a region.
+#[must_use]
+pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
+    let region = regions.name_of(node).filter(|_| !regions.is_gateway(node));
+    dir.join(region.map_or("client.toml".into(), |region| format!("client-{region}.toml")))
+}
+
+/// Issues a token with the token key in `dir`. No prefixes means all keys.
+///
+/// # Errors
+/// `dir` is not from [`generate`], or the token would be useless.
+pub fn token(
+    dir: &Path,
+    subject: &str,
+    operations: &[Operation],
+    prefixes: &[String],
+    lifetime: Duration,
+) -> Result<String, KeysError> {
+    let cluster = Cluster::load(&dir.join("cluster.toml"))?;
+    let all = [String::new()];
+    let capability =
+        capability(cluster.id, subject, operations, if prefixes.is_empty() { &all } else { prefixes }, lifetime);
+    let token = capability.sign(&SecretKey::read(&dir.join("token.key"))?);
+    let problem = if subject.is_empty() || subject.contains(char::is_control) {
+        "the subject is empty or holds a control character; write a name, as in --subject alice"
+    } else if lifetime < Duration::from_secs(1) {
+        "the token would expire at once; write at least --expires 1s"
+    } else if token.len() > MAX_TOKEN_BYTES {
+        "the token would exceed 4096 bytes; use fewer or shorter prefixes"
+    } else {
+        return Ok(token);
+    };
+    Err(KeysError::Input(problem.into()))
+}
+
+/// The `node.toml` of each node whose folder is still in `dir`.
+///
+/// # Errors
+/// `dir` is not from [`generate`].
+pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
+    let members = Cluster::load(&dir.join("cluster.toml"))?.members;
+    Ok(members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml")).filter(|p| p.exists()).collect())
+}
+
+/// What the folders of all nodes have in common.
+struct Shared<'a> {
+    dir: &'a Path,
+    cluster: &'a Cluster,
+    authority: Authority,
+    ca: String,
+    token_key: PublicKey,
+    latency: Option<Duration>,
+}
+
+impl Shared<'_> {
+    fn folder(&self, member: &Member, key: &SecretKey, files: &mut Files) -> Result<PathBuf, KeysError> {
+        let folder = self.dir.join(member.id.to_string());
+        let (host, _) = split_address(&member.peer).unwrap_or_default();
+        files.key(folder.join("node.key"), key);
+        files.public(folder.join("node.crt"), self.authority.issue(member.id, host, key)?);
+        files.public(folder.join("ca.crt"), self.ca.clone());
+        files.public(folder.join("node.toml"), files::node(self.cluster, member, &self.token_key, self.latency));
+        Ok(folder.join("node.toml"))
+    }
+}
+
+fn member(id: NodeId, host: &str, base: u16, tls: bool, key: PublicKey) -> Result<Member, KeysError> {
+    if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
+        let fix = "write the DNS name or IP address that other machines dial, without a port";
+        return Err(KeysError::Input(format!("\"{host}\" is not a host; {fix}")));
+    }
+    let api_port = u32::from(base) + id.0;
+    let peer_port = api_port + u32::from(PEER_PORT_OFFSET);
+    if peer_port > u32::from(u16::MAX) {
+        return Err(KeysError::Input(format!("{id} would need port {peer_port}; choose a lower --port")));
+    }
+    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    let api = format!("{}://{host}:{api_port}", if tls { "https" } else { "http" });
+    Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: Role::Voter })
+}
+
+fn capability(cluster: u64, subject: &str, allow: &[Operation], prefixes: &[String], lifetime: Duration) -> Capability {
+    let expires_s = now_s().saturating_add(lifetime.as_secs());
+    Capability { subject: subject.into(), operations: allow.into(), prefixes: prefixes.into(), expires_s, cluster }
+}
+
+fn now_s() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}

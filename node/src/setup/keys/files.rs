@@ -1,0 +1,151 @@
+//! The text of the files that `keys` writes, and how it writes them.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorumscope_core::crypto::PublicKey;
+
+use super::authority::pem;
+use super::{KeysError, SecretKey};
+use crate::setup::config::{Capacity, Cluster, Member, split_address};
+
+/// The `lan` profile suits links up to this delay.
+const LAN_LATENCY: Duration = Duration::from_millis(20);
+
+/// Files that are written together.
+#[derive(Default)]
+pub(super) struct Files(Vec<(PathBuf, String, u32)>);
+
+impl Files {
+    pub(super) fn public(&mut self, path: PathBuf, text: String) {
+        self.0.push((path, text, 0o644));
+    }
+
+    pub(super) fn secret(&mut self, path: PathBuf, text: String) {
+        self.0.push((path, text, 0o600));
+    }
+
+    pub(super) fn key(&mut self, path: PathBuf, key: &SecretKey) {
+        self.secret(path, pem("PRIVATE KEY", key.pkcs8().secret_pkcs8_der()));
+    }
+
+    /// Writes all files, or none if one exists. A failure removes what this call wrote.
+    pub(super) fn create(&self) -> Result<(), KeysError> {
+        if let Some((path, ..)) = self.0.iter().find(|(path, ..)| path.symlink_metadata().is_ok()) {
+            return Err(KeysError::Exists(path.clone()));
+        }
+        for (done, (path, text, mode)) in self.0.iter().enumerate() {
+            if let Err(error) = create(path, text, *mode) {
+                self.0.iter().take(done).for_each(|(path, ..)| drop(fs::remove_file(path)));
+                return Err(KeysError::at(path)(error));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
+    let mut file = options.write(true).create_new(true).open(path)?;
+    // A node that loses its key in a power cut cannot open its own store.
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).inspect_err(|_| drop(fs::remove_file(path)))
+}
+
+/// Replaces a file in one step.
+pub(super) fn replace(path: &Path, text: &str) -> Result<(), KeysError> {
+    let new = path.with_extension("tmp");
+    fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(KeysError::at(path))
+}
+
+pub(super) fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// A JSON string is also a TOML string.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+fn hex(key: &PublicKey) -> String {
+    key.0.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+pub(super) fn cluster(cluster: &Cluster) -> String {
+    let Cluster { id, name, protocol, backup, agents, shards, regions, members, others: _ } = cluster;
+    let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
+    text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
+    text.extend(shards.map(|shards| format!("shards = {shards}\n")));
+    text.extend((!regions.0.is_empty()).then(|| format!("regions = {}\n", serde_json::Value::from(&regions.0[..]))));
+    if let Some(Capacity { cpu_milli, memory_mib }) = agents {
+        text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
+    }
+    for Member { id, peer, api, key, zone, role } in members {
+        let zone = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
+        text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\napi = \"{api}\"\n");
+        text += &format!("key = \"{}\"\n{zone}role = \"{}\"\n", hex(key), role.name());
+    }
+    text
+}
+
+pub(super) fn node(all: &Cluster, member: &Member, token_key: &PublicKey, latency: Option<Duration>) -> String {
+    // The groups of a region do not cross the delayed links.
+    let crosses = all.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
+    let profile = if crosses && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
+    let latency = latency.map(|latency| match latency.subsec_micros() % 1_000 {
+        0 => format!("emulated_latency = \"{}ms\"\n", latency.as_millis()),
+        _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),
+    });
+    format!(
+        r#"# Paths are relative to this file. docs/node-configuration.md lists every key.
+
+{cluster}
+[node]
+id = "{id}"
+data = "data"
+key_file = "node.key"
+listen_peer = "{peer}"
+listen_api = "{api}"
+{latency}
+[consensus]
+profile = "{profile}"
+
+[federation.tls]
+ca = "ca.crt"
+certificate = "node.crt"
+api = {tls}
+
+[federation.security]
+token_key = "{token_key}"
+"#,
+        cluster = cluster(all),
+        id = member.id,
+        peer = listen(&member.peer),
+        api = listen(member.api.rsplit('/').next().unwrap_or_default()),
+        latency = latency.unwrap_or_default(),
+        tls = member.api.starts_with("https:"),
+        token_key = hex(token_key),
+    )
+}
+
+pub(super) fn client(cluster: &Cluster) -> String {
+    let endpoints: Vec<_> = cluster.members.iter().map(|member| quoted(&member.api)).collect();
+    format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "))
+}
+
+/// A loopback host listens on its own address, and any other host on all addresses.
+fn listen(address: &str) -> SocketAddr {
+    let (host, port) = split_address(address).unwrap_or_default();
+    let ip = match host.parse::<IpAddr>() {
+        Ok(ip) if ip.is_loopback() => ip,
+        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ if is_loopback(host) => Ipv4Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    SocketAddr::new(ip, port)
+}

@@ -1,0 +1,140 @@
+//! What `generate`, `add` and `token` write, and what TLS makes of it.
+
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+use crate::setup::config::{ClientConfig, NodeConfig};
+use crate::setup::tls;
+
+fn load(path: &Path) -> NodeConfig {
+    NodeConfig::load_with(path, []).unwrap()
+}
+
+fn in_regions(names: &[&str]) -> Plan {
+    let regions = Regions(names.iter().map(|name| (*name).into()).collect());
+    Plan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..Plan::default() }
+}
+
+#[test]
+fn a_node_of_a_region_has_the_regions_members_and_dials_the_gateways() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = ["eu.example", "us.example", "ap.example"].map(String::from).into();
+    let files = generate(dir.path(), &Plan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
+    let dialled = |file| load(file).cluster.dialled().map(|member| member.id.0).collect::<Vec<_>>();
+    assert_eq!((files.len(), dialled(&files[1]), dialled(&files[4])), (9, vec![1, 2, 3], vec![5, 8, 1, 2, 3]));
+    assert!(matches!(add(dir.path(), Some("b.example"), None, None), Err(KeysError::Input(_))));
+    let added = load(&add(dir.path(), Some("b.example"), None, Some("us")).unwrap());
+    assert_eq!((added.node.id, added.cluster.with_role(Role::Voter)), (NodeId(11), vec![NodeId(5), NodeId(8)]));
+    let endpoints = |file| ClientConfig::load(dir.path().join(file)).unwrap().endpoints.join(" ");
+    assert_eq!(endpoints("client.toml"), "https://eu.example:7101 https://us.example:7102 https://ap.example:7103");
+    assert_eq!(endpoints("client-us.toml"), "https://us.example:7105 https://us.example:7108 https://b.example:7111");
+}
+
+#[test]
+fn each_node_gets_its_host_ports_zone_and_role() {
+    let dir = tempfile::tempdir().unwrap();
+    let (hosts, zones) = (["a.example", "10.0.0.2", "fd00::3"].map(String::from), ["x", "y"].map(String::from));
+    let latency = Some(Duration::from_millis(40));
+    let plan = Plan { nodes: 2, observers: 1, hosts: hosts.into(), zones: zones.into(), latency, ..Plan::default() };
+    let config = load(&generate(dir.path(), &plan).unwrap()[2]);
+    let own = config.cluster.member(NodeId(3)).unwrap();
+    assert_eq!((own.peer.as_str(), own.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
+    assert_eq!((own.zone.as_deref(), own.role), (Some("x"), Role::Observer));
+    assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
+    assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
+    assert!(matches!(add(dir.path(), None, None, None), Err(KeysError::Input(_))), "no host is shared");
+}
+
+#[cfg(unix)]
+#[test]
+fn only_the_owner_reads_secrets() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let dir = tempfile::tempdir().unwrap();
+    generate(dir.path(), &Plan::default()).unwrap();
+    for name in ["ca.key", "token.key", "admin.token", "n2/node.key"] {
+        assert_eq!(dir.path().join(name).metadata().unwrap().permissions().mode() & 0o777, 0o600, "{name}");
+    }
+}
+
+#[test]
+fn one_file_in_the_way_or_a_wrong_plan_writes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let plan = Plan::default;
+    for wrong in [
+        Plan { nodes: 0, ..plan() },
+        Plan { nodes: u16::MAX, observers: u16::MAX, ..plan() },
+        Plan { port: 65_433, ..plan() },
+        Plan { hosts: vec!["a:1".into()], ..plan() },
+        Plan { hosts: vec!["0.0.0.0".into()], ..plan() },
+        Plan { hosts: vec!["a".into(), "b".into()], ..plan() },
+        Plan { latency: Some(Duration::from_millis(1)), ..plan() },
+        Plan { agents: None, ..in_regions(&["eu", "us", "ap"]) },
+        in_regions(&["eu", "us"]),
+        in_regions(&["eu", "us", "us"]),
+        in_regions(&["eu", "us", "n1"]),
+        in_regions(&["eu", "us", "../ap"]),
+    ] {
+        assert!(matches!(generate(dir.path(), &wrong), Err(KeysError::Input(_))), "{wrong:?}");
+    }
+    std::fs::write(dir.path().join("token.key"), "mine").unwrap();
+    assert!(matches!(generate(dir.path(), &plan()), Err(KeysError::Exists(_))));
+    assert_eq!(dir.path().read_dir().unwrap().count(), 1);
+    assert_eq!(std::fs::read_to_string(dir.path().join("token.key")).unwrap(), "mine");
+}
+
+#[test]
+fn an_added_node_never_gets_an_id_that_was_issued() {
+    let dir = tempfile::tempdir().unwrap();
+    generate(dir.path(), &Plan::default()).unwrap();
+    std::fs::remove_dir_all(add(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
+    let config = load(&add(dir.path(), None, Some("z"), None).unwrap());
+    assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
+    assert_eq!(config.cluster.with_role(Role::Joining), [4, 5].map(NodeId));
+    assert!(tls::peer_ends(&config).is_ok());
+    assert_eq!(ClientConfig::load(dir.path().join("client.toml")).unwrap().endpoints[4], "http://127.0.0.1:7105");
+    assert_eq!(node_files(dir.path()).unwrap().len(), 4);
+}
+
+#[test]
+fn nodes_accept_the_admin_token_and_issued_tokens() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
+    let verify =
+        |token: &str| Capability::verify(token, &config.federation.security.token_key, config.cluster.id, now_s());
+    let admin = ClientConfig::load(dir.path().join("client.toml")).unwrap().token().unwrap().unwrap();
+    assert!(Operation::ALL.into_iter().all(|operation| verify(&admin).unwrap().allows(operation, "any")));
+    let alice = token(dir.path(), "alice", &[Operation::Get], &["app/".into()], ADMIN_LIFETIME).unwrap();
+    assert!(verify(&alice).is_ok_and(|it| it.allows(Operation::Get, "app/1") && !it.allows(Operation::Get, "other")));
+}
+
+#[test]
+fn a_node_does_not_start_with_the_certificate_of_another_node_or_authority() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
+    generate(other.path(), &Plan::default()).unwrap();
+    for (file, says) in [
+        (dir.path().join("n2/node.crt"), "does not name n1."),
+        (other.path().join("n1/node.crt"), "UnknownIssuer"),
+        (dir.path().join("n1/node.key"), "holds no PEM certificate"),
+    ] {
+        let mut config = config.clone();
+        config.federation.tls.certificate = file;
+        let error = tls::peer_ends(&config).err().unwrap();
+        assert!(error.problem.contains(says), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_rest_client_accepts_the_node_under_its_host_only() {
+    let dir = tempfile::tempdir().unwrap();
+    let plan = Plan { hosts: vec!["db.example".into()], ..Plan::default() };
+    let acceptor = tls::api_acceptor(&load(&generate(dir.path(), &plan).unwrap()[0])).unwrap().unwrap();
+    let connector = tls::connector(&dir.path().join("ca.crt")).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for (host, accepted) in [("db.example", true), ("other.example", false)] {
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let server = acceptor.accept(listener.accept().await.unwrap().0);
+        let (client, _server) = tokio::join!(connector.connect(host.try_into().unwrap(), socket), server);
+        assert_eq!(client.is_ok(), accepted, "{host}");
+    }
+}

@@ -1,0 +1,8 @@
+//! The files that an operator handles: configuration, keys, certificates, tokens and backups.
+
+pub mod backup;
+pub mod config;
+pub mod keys;
+pub(crate) mod secret;
+pub mod tls;
+pub mod token;

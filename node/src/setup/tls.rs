@@ -1,0 +1,135 @@
+//! How do nodes and clients use TLS?
+//!
+//! All connections use TLS 1.3 and trust only the cluster's authority. Peers verify each other; REST clients verify
+//! the node and present a token. A node's certificate holds the DNS name `nK.<cluster id>.quorumscope.internal`, which
+//! is never resolved. Peers resume no session, so each connection proves possession of the key.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::NodeId;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+pub use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::version::TLS13;
+use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier, client};
+pub use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::setup::config::NodeConfig;
+
+/// The DER of an Ed25519 `SubjectPublicKeyInfo` is these bytes, then the key (RFC 8410).
+const KEY_INFO_PREFIX: [u8; 12] = [0x30, 42, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 33, 0];
+
+/// A certificate file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct TlsError {
+    /// The file.
+    pub path: PathBuf,
+    /// What is wrong and what to do.
+    pub problem: String,
+}
+
+/// The acceptor for REST, or `None` if the API is plain HTTP.
+///
+/// # Errors
+/// The certificate is unreadable or is not for the node's key.
+pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError> {
+    let tls = &config.federation.tls;
+    if !tls.api {
+        return Ok(None);
+    }
+    let builder = server().with_no_client_auth();
+    let server = builder.with_single_cert(certificates(&tls.certificate)?, config.key().pkcs8().into());
+    let mut server = server.map_err(|error| unfit(config, &error))?;
+    server.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(Some(Arc::new(server).into()))
+}
+
+/// The connector for REST clients. It trusts only the authority in the file `ca`.
+///
+/// # Errors
+/// The file is unreadable or holds no certificate.
+pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
+    Ok(Arc::new(client().with_root_certificates(roots(ca)?).with_no_client_auth()).into())
+}
+
+/// Both ends of mutual TLS. A node whose peers would refuse its certificate fails here, at its start.
+pub(crate) fn peer_ends(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector), TlsError> {
+    let tls = &config.federation.tls;
+    let (roots, chain) = (roots(&tls.ca)?, certificates(&tls.certificate)?);
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
+    let verifier = verifier.map_err(|error| unfit(config, &error))?;
+    if let Some((own, intermediates)) = chain.split_first() {
+        verifier.verify_client_cert(own, intermediates, UnixTime::now()).map_err(|error| unfit(config, &error))?;
+        if certified_key(own, config.node.id, config.cluster.id).is_none() {
+            return Err(unfit(config, &format!("it does not name {}", node_name(config.node.id, config.cluster.id))));
+        }
+    }
+    let server = server().with_client_cert_verifier(verifier);
+    let server = server.with_single_cert(chain.clone(), config.key().pkcs8().into());
+    let mut server = server.map_err(|error| unfit(config, &error))?;
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    let client = client().with_root_certificates(roots);
+    let client = client.with_client_auth_cert(chain, config.key().pkcs8().into());
+    let mut client = client.map_err(|error| unfit(config, &error))?;
+    client.resumption = client::Resumption::disabled();
+    Ok((Arc::new(server).into(), Arc::new(client).into()))
+}
+
+/// The name that a certificate gives a node of a cluster.
+pub(crate) fn node_name(node: NodeId, cluster: u64) -> String {
+    format!("{node}.{cluster:016x}.quorumscope.internal")
+}
+
+/// The certificate's key, if the certificate names this node of this cluster. TLS has verified its chain.
+pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, cluster: u64) -> Option<PublicKey> {
+    let parsed = ParsedCertificate::try_from(certificate).ok()?;
+    client::verify_server_name(&parsed, &node_name(node, cluster).try_into().ok()?).ok()?;
+    parsed.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
+}
+
+/// Named here, because a program that embeds the node may compile a second provider.
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
+fn server() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
+}
+
+pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
+}
+
+fn unfit(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
+    let fix = "use node.crt, node.key and ca.crt from the same folder of `quorumscope keys`, and check the clock";
+    let problem = format!("this is no valid certificate for {} ({reason}); {fix}", config.node.id);
+    TlsError { path: config.federation.tls.certificate.clone(), problem }
+}
+
+pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let error = |problem| TlsError { path: path.to_owned(), problem };
+    let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
+    // The parser's error may quote the file, and the file may be a key.
+    let found: Vec<_> = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
+    if found.is_empty() {
+        return Err(error("this file holds no PEM certificate; name a .crt file from `quorumscope keys`".into()));
+    }
+    Ok(found)
+}
+
+pub(crate) fn roots(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(path)? {
+        roots.add(certificate).map_err(|reason: rustls::Error| TlsError {
+            path: path.to_owned(),
+            problem: format!("{reason}; copy the cluster's ca.crt again"),
+        })?;
+    }
+    Ok(Arc::new(roots))
+}

@@ -1,0 +1,118 @@
+//! What other threads see of a store: its numbers, its injected faults and its snapshot files.
+
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use quorumscope_core::types::{Digest, LogIndex};
+
+use super::files::Files;
+use crate::storage::store::StoreError;
+
+/// A handle to a store's disk, for any thread. The default has no files and always has room.
+#[derive(Clone, Debug, Default)]
+pub struct Disk(pub(super) Arc<Gauges>);
+
+/// The numbers of a store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Free space on the file system, at most a second old.
+    pub free_bytes: u64,
+    /// The used part of the segments that the log needs.
+    pub log_bytes: u64,
+    /// The file of the current snapshot.
+    pub snapshot_bytes: u64,
+    /// Batches that became durable.
+    pub syncs: u64,
+    /// The time that these batches took, injected faults included.
+    pub sync_micros: u64,
+    /// The format that the store writes; 0 if it has no files.
+    pub format: u8,
+}
+
+/// Injected faults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskFaults {
+    /// Each write waits this long.
+    pub delay: Duration,
+    /// Each write waits until this is switched off.
+    pub hangs: bool,
+    /// The disk reports that it has no room.
+    pub full: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Gauges {
+    pub(super) free_bytes: AtomicU64,
+    pub(super) log_bytes: AtomicU64,
+    pub(super) snapshot_bytes: AtomicU64,
+    pub(super) format: AtomicU8,
+    /// Whether free space is below the reserve.
+    pub(super) low: AtomicBool,
+    /// `None` until a store opens a folder.
+    pub(super) files: Mutex<Option<Weak<Files>>>,
+    syncs: AtomicU64,
+    sync_micros: AtomicU64,
+    full: AtomicBool,
+    faults: Mutex<DiskFaults>,
+    faults_changed: Condvar,
+}
+
+impl Disk {
+    /// Writes a snapshot's file and blocks until it is durable. The write that names the snapshot then costs one frame.
+    ///
+    /// # Errors
+    /// The file cannot be written, or the store is closed. The log is unchanged.
+    pub fn stage_snapshot(&self, index: LogIndex, digest: Digest, data: &Bytes) -> Result<(), StoreError> {
+        let Some(files) = lock(&self.0.files).clone() else { return Ok(()) };
+        files.upgrade().ok_or_else(super::closed)?.stage(index, digest, data)
+    }
+
+    /// Whether the node may accept commands that add data.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        !self.0.low.load(Relaxed) && !self.0.full.load(Relaxed)
+    }
+
+    /// The current numbers.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        Usage {
+            free_bytes: self.0.free_bytes.load(Relaxed),
+            log_bytes: self.0.log_bytes.load(Relaxed),
+            snapshot_bytes: self.0.snapshot_bytes.load(Relaxed),
+            syncs: self.0.syncs.load(Relaxed),
+            sync_micros: self.0.sync_micros.load(Relaxed),
+            format: self.0.format.load(Relaxed),
+        }
+    }
+
+    /// Replaces all faults. A waiting write follows the new ones.
+    pub fn set_faults(&self, faults: DiskFaults) {
+        *lock(&self.0.faults) = faults;
+        self.0.full.store(faults.full, Relaxed);
+        self.0.faults_changed.notify_all();
+    }
+
+    /// Waits as the faults say, then runs and counts one write.
+    pub(crate) fn write(&self, write: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
+        let began = Instant::now();
+        let mut faults = lock(&self.0.faults);
+        while faults.hangs || began.elapsed() < faults.delay {
+            let wait =
+                if faults.hangs { Duration::from_secs(60) } else { faults.delay.saturating_sub(began.elapsed()) };
+            faults = self.0.faults_changed.wait_timeout(faults, wait).unwrap_or_else(PoisonError::into_inner).0;
+        }
+        drop(faults);
+        write()?;
+        self.0.syncs.fetch_add(1, Relaxed);
+        self.0.sync_micros.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
+        Ok(())
+    }
+}
+
+/// Locks a mutex. No holder panics halfway through a change, so a poisoned lock still guards a whole value.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

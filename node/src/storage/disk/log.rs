@@ -1,0 +1,193 @@
+//! Appends frames to the current segment.
+//!
+//! The log keeps the hard state and the term of each index in memory. It keeps no entry and no snapshot data.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::storage::{DiskImage, Gap, Write};
+use quorumscope_core::types::LogIndex;
+
+use super::files::{Files, LOG, SNAPSHOT, Segment, name};
+use super::folder::File;
+use super::frame::{Frame, Position, Seed};
+use super::gauges::lock;
+use super::repair::as_raft;
+use super::{Doing, Durable};
+use crate::storage::store::StoreError;
+
+/// The log frees a larger buffer after use.
+const BUFFER_BYTES: usize = 4 << 20;
+
+/// Where the next frame goes.
+pub(super) struct End {
+    /// The earlier segments that the log may need, in order.
+    pub(super) earlier: Vec<Segment>,
+    pub(super) segment: Segment,
+    pub(super) offset: u64,
+    /// What the last frame says.
+    pub(super) position: Position,
+}
+
+pub(super) struct Log<H> {
+    pub(super) files: Arc<Files>,
+    /// Whether the keeper has new work.
+    pub(super) chores: bool,
+    file: Box<dyn File>,
+    secret: u64,
+    end: End,
+    hard: H,
+    /// The first entry of each term after the base.
+    terms: Vec<Base>,
+    buffer: Vec<u8>,
+}
+
+impl<H: Durable> Log<H> {
+    /// Writes a start frame that leads to `image`. It holds the entries from `from` on and needs the frames up to
+    /// `follows`.
+    pub(super) fn start(
+        files: Arc<Files>,
+        end: End,
+        image: &DiskImage<H>,
+        from: LogIndex,
+        follows: u64,
+    ) -> Result<Self, StoreError> {
+        let (secret, name) = (lock(&files.slots).label.secret, name(LOG, end.segment.number));
+        let file = files.folder.open(&name, false).doing("opening", &name)?;
+        let hard = image.hard.clone();
+        let mut log = Self { files, chores: false, file, secret, end, hard, terms: Vec::new(), buffer: Vec::new() };
+        let position = &mut log.end.position;
+        (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
+        log.extend(&image.log)?;
+        if let (Some(snapshot), None) = (&image.snapshot, &log.end.position.snapshot) {
+            log.name_snapshot(snapshot)?;
+        }
+        log.append(follows, None, image.log.iter().filter(|entry| entry.index >= from).cloned().collect())?;
+        Ok(log)
+    }
+
+    /// Makes a batch durable as one frame.
+    pub(super) fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
+        let (mut changes, mut replaced) = (Vec::new(), Vec::new());
+        let mut entries = Vec::with_capacity(batch.iter().map(|write| write.append.len()).sum());
+        for write in batch {
+            self.cut(write)?;
+            self.extend(&write.append)?;
+            entries.extend(write.append.iter().cloned());
+            if let Some(hard) = &write.hard {
+                self.hard.absorb(hard.clone());
+                changes.push(hard.clone());
+            }
+            if let Some(snapshot) = &write.snapshot {
+                replaced.extend(self.name_snapshot(snapshot)?);
+            }
+        }
+        // Raft's term and vote are in every frame, so the frames behind a hole still tell them.
+        self.append(self.end.position.number, as_raft(&self.hard).is_none().then_some(changes), entries)?;
+        if !replaced.is_empty() {
+            lock(&self.files.shelf).trash.extend(replaced);
+            self.chores = true;
+        }
+        Ok(())
+    }
+
+    /// Points the position at a durable file of the snapshot. Returns the file that it replaces.
+    fn name_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
+        let named = &mut self.end.position.snapshot;
+        if named
+            .as_deref()
+            .is_some_and(|(meta, file)| *meta == snapshot.meta && file.length == snapshot.data.len() as u64)
+        {
+            return Ok(None);
+        }
+        let old = named.replace(Arc::new((snapshot.meta.clone(), self.files.file_of(snapshot)?)));
+        Ok(old.map(|old| name(SNAPSHOT, old.1.number)))
+    }
+
+    /// Writes and syncs one frame. Without `changes`, the frame holds the whole hard state.
+    fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Vec<Arc<Entry>>) -> Result<(), StoreError> {
+        self.switch()?;
+        let End { earlier, segment, offset, position } = &mut self.end;
+        position.number += 1;
+        segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
+        let (hard, changes) = match changes.filter(|_| *offset > 0) {
+            Some(changes) => (None, changes),
+            None => (Some(self.hard.clone()), Vec::new()),
+        };
+        let frame = Frame { follows, position: position.clone(), hard, changes, entries };
+        let bytes = Seed::new(self.secret, segment.number).seal(&frame, std::mem::take(&mut self.buffer))?;
+        let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
+        self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error))?;
+        self.file.sync().map_err(|error| failed("syncing", error))?;
+        self.files.synced.store(position.number, Relaxed);
+        *offset += bytes.len() as u64;
+        if bytes.capacity() <= BUFFER_BYTES {
+            self.buffer = bytes;
+        }
+
+        let obsolete = earlier.iter().take_while(|old| old.highest <= position.base.index).count();
+        if obsolete > 0 {
+            lock(&self.files.shelf).obsolete.extend(earlier.drain(..obsolete));
+            self.chores = true;
+        }
+        let gauges = &self.files.gauges;
+        gauges.log_bytes.store(earlier.iter().map(|old| old.length).sum::<u64>() + *offset, Relaxed);
+        gauges.snapshot_bytes.store(position.snapshot.as_ref().map_or(0, |named| named.1.stored), Relaxed);
+        Ok(())
+    }
+
+    /// Leaves a full segment. If no segment is spare, the current one grows instead.
+    fn switch(&mut self) -> Result<(), StoreError> {
+        let End { earlier, segment, offset, .. } = &mut self.end;
+        if *offset < segment.length.min(self.files.segment_bytes) {
+            return Ok(());
+        }
+        let Some(spare) = lock(&self.files.shelf).spares.pop_front() else { return Ok(()) };
+        let name = name(LOG, spare.number);
+        self.file = self.files.folder.open(&name, false).doing("opening", &name)?;
+        earlier.push(Segment { length: segment.length.max(*offset), ..*segment });
+        (*segment, *offset, self.chores) = (spare, 0, true);
+        Ok(())
+    }
+
+    /// Compacts and truncates as [`DiskImage::apply`] does.
+    fn cut(&mut self, write: &Write<H>) -> Result<(), Gap> {
+        let Position { base, last, .. } = &mut self.end.position;
+        let term_at = |terms: &[Base], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
+        if let Some(compact) = write.compact.filter(|compact| compact != base) {
+            if compact.index >= LogIndex::MAX {
+                return Err(Gap { expected: LogIndex::MAX, found: compact.index });
+            }
+            let inside = base.index < compact.index && compact.index <= last.index;
+            if inside && term_at(&self.terms, compact.index) == Some(compact.term) {
+                self.terms.drain(..self.terms.partition_point(|first| first.index <= compact.index) - 1);
+            } else {
+                self.terms.clear();
+                *last = compact;
+            }
+            *base = compact;
+        }
+        if let Some(from) = write.truncate {
+            let index = from.previous().min(last.index).max(base.index);
+            self.terms.truncate(self.terms.partition_point(|first| first.index <= index));
+            *last = Base { index, term: term_at(&self.terms, index).unwrap_or(base.term) };
+        }
+        Ok(())
+    }
+
+    fn extend(&mut self, entries: &[Arc<Entry>]) -> Result<(), Gap> {
+        let last = &mut self.end.position.last;
+        for entry in entries {
+            if entry.index != last.index.next() {
+                return Err(Gap { expected: last.index.next(), found: entry.index });
+            }
+            *last = Base { index: entry.index, term: entry.term };
+            if self.terms.last().is_none_or(|first| first.term != entry.term) {
+                self.terms.push(*last);
+            }
+        }
+        Ok(())
+    }
+}

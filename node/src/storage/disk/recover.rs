@@ -1,0 +1,216 @@
+//! Reads a folder and tells a torn write from damage. It writes nothing.
+//!
+//! A frame is written only after the one before it is synced. So a missing frame with a good one behind it is a hole,
+//! and a log that ends before the frame that the slots name has lost its tail. Any other bad end is a torn write.
+//!
+//! A hole may have held a truncation, so it voids all entries before it. That does no harm where a snapshot covers them.
+//! Deleted segments leave such holes too.
+
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::storage::{DiskImage, Format};
+use quorumscope_core::types::LogIndex;
+
+use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
+use super::folder::{BLOCK, Folder, aligned};
+use super::frame::{Frame, Position, Seed, SnapshotFile};
+use super::log::End;
+use super::repair::{Damage, as_raft};
+use super::slots::Label;
+use super::{Doing, Durable, io_error};
+use crate::storage::store::StoreError;
+
+/// What a folder holds.
+pub(super) struct Recovered<H> {
+    /// The content, or why it is incomplete.
+    pub(super) image: Result<DiskImage<H>, StoreError>,
+    pub(super) end: End,
+    /// The segments behind the last frame.
+    pub(super) spares: VecDeque<Segment>,
+    /// The start frame repeats the entries from this index on, and needs the frames up to this number.
+    pub(super) repeat: (LogIndex, u64),
+}
+
+/// The state after the frames read so far.
+#[derive(Default)]
+struct Replay<H> {
+    position: Position,
+    /// `None` between a hole and the next whole hard state.
+    hard: Option<H>,
+    /// Consecutive entries up to `position.last`.
+    log: VecDeque<Arc<Entry>>,
+    /// The last frame's `follows`, and the lowest index of its entries.
+    follows: u64,
+    lowest: Option<LogIndex>,
+    /// The last frame's segment, and the offset behind it.
+    end: Option<(u64, u64)>,
+    /// The last hole.
+    hole: Option<String>,
+    /// A read error that no good frame follows.
+    unreadable: Option<StoreError>,
+}
+
+/// Replays all segments and loads the snapshot.
+pub(super) fn recover<H: Durable>(
+    folder: &dyn Folder,
+    listing: &[(String, u64)],
+    label: &Label,
+) -> Result<Recovered<H>, StoreError> {
+    let (mut replay, mut segments, mut buffer) = (Replay::<H>::default(), Vec::new(), Vec::new());
+    for (number, length) in numbered(listing, LOG) {
+        let highest = replay.segment(folder, label.secret, number, length, &mut buffer)?;
+        segments.push(Segment { number, length, highest });
+    }
+    drop(buffer);
+    if let Some(error) = replay.unreadable {
+        return Err(error);
+    }
+    let lost = StoreError::LostTail { found: replay.position.number, synced: label.synced };
+    let Some((current, offset)) = replay.end.filter(|_| replay.position.number >= label.synced) else {
+        return Err(lost);
+    };
+    let spares = segments.split_off(segments.partition_point(|segment| segment.number <= current)).into();
+    let segment = segments.pop().ok_or(lost)?;
+    // After a kill or a failed sync, the last frame may be in the page cache only. A second sync would not write it.
+    let repeat = if replay.position.number > label.synced {
+        (replay.lowest.unwrap_or(LogIndex::MAX), replay.follows)
+    } else {
+        (LogIndex::MAX, replay.position.number)
+    };
+    let end = End { earlier: segments, segment, offset, position: replay.position.clone() };
+    Ok(Recovered { image: replay.finish(folder, label), end, spares, repeat })
+}
+
+impl<H: Durable> Replay<H> {
+    /// Replays one segment. Returns the highest index of its entries.
+    fn segment(
+        &mut self,
+        folder: &dyn Folder,
+        secret: u64,
+        number: u64,
+        length: u64,
+        buffer: &mut Vec<u8>,
+    ) -> Result<LogIndex, StoreError> {
+        let (name, seed) = (name(LOG, number), Seed::new(secret, number));
+        let file = folder.open(&name, false).doing("opening", &name)?;
+        let bytes = aligned(buffer, length as usize);
+        let mut unreadable = None;
+        if file.read(0, bytes).is_err() {
+            for (block, offset) in bytes.chunks_mut(BLOCK).zip((0..).step_by(BLOCK)) {
+                if let Err(error) = file.read(offset as u64, block) {
+                    block.fill(0);
+                    unreadable = Some((offset, io_error("reading", &name, &error)));
+                }
+            }
+        }
+        let (mut offset, mut behind_last, mut highest) = (0, 0, LogIndex::ZERO);
+        while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
+            let Some((body, blocks)) = seed.unseal(rest) else {
+                offset += BLOCK;
+                continue;
+            };
+            let frame: Frame<H> = postcard::from_bytes(body).map_err(|_| {
+                StoreError::Unusable(format!("{name} holds a frame of an unknown kind at byte {offset}"))
+            })?;
+            if frame.follows > self.position.number {
+                self.hole = Some(format!("frames are missing or damaged before byte {offset} of {name}"));
+                self.hard = None;
+                self.log.clear();
+            }
+            highest = frame.entries.iter().map(|entry| entry.index).fold(highest, Ord::max);
+            self.apply(frame);
+            offset += blocks;
+            (behind_last, self.end, self.unreadable) = (offset, Some((number, offset as u64)), None);
+        }
+        // An unreadable block is a bad block if a good frame follows. At the end it may hide an acknowledged frame.
+        if let Some((_, error)) = unreadable.filter(|(offset, _)| *offset >= behind_last) {
+            self.unreadable = Some(error);
+        }
+        Ok(highest)
+    }
+
+    fn apply(&mut self, frame: Frame<H>) {
+        (self.follows, self.lowest) = (frame.follows, frame.entries.iter().map(|entry| entry.index).min());
+        self.position = frame.position;
+        self.hard = frame.hard.or(self.hard.take());
+        if let Some(hard) = &mut self.hard {
+            frame.changes.into_iter().for_each(|change| hard.absorb(change));
+        }
+        for entry in frame.entries {
+            self.end_at(entry.index.previous());
+            self.log.push_back(entry);
+        }
+        self.end_at(self.position.last.index);
+        self.begin_after(self.position.base.index);
+    }
+
+    /// Removes the entries after `index`. If the log does not reach `index`, a snapshot has replaced it.
+    fn end_at(&mut self, index: LogIndex) {
+        while self.log.back().is_some_and(|entry| entry.index != index) {
+            self.log.pop_back();
+        }
+    }
+
+    fn begin_after(&mut self, index: LogIndex) {
+        while self.log.front().is_some_and(|entry| entry.index <= index) {
+            self.log.pop_front();
+        }
+    }
+
+    fn finish(mut self, folder: &dyn Folder, label: &Label) -> Result<DiskImage<H>, StoreError> {
+        let Position { incarnation, mut base, last, snapshot: named, .. } = self.position.clone();
+        let (cluster, node) = (label.identity.cluster, label.identity.node);
+        let raft = self.hard.as_ref().and_then(as_raft).cloned();
+        let damaged = |what: String| match &raft {
+            Some(raft) => {
+                StoreError::Damaged(Damage { what, cluster, node, term: raft.current_term, vote: raft.voted_for, last })
+            }
+            None => StoreError::Unusable(what),
+        };
+        let snapshot = match named.as_deref() {
+            Some((meta, file)) => Some(read_snapshot(folder, meta, file)?.map_err(damaged)?),
+            None => None,
+        };
+        // Raft keeps some entries that its snapshot covers, for slow followers. It can do without them.
+        let missing = LogIndex(last.index.0.saturating_sub(self.log.len() as u64));
+        if let Some(snapshot) = snapshot.as_ref().filter(|_| raft.is_some() && missing > base.index)
+            && (missing..=last.index).contains(&snapshot.meta.index)
+        {
+            base = snapshot.meta.base();
+            self.begin_after(base.index);
+        }
+        let Some(hard) = self.hard.filter(|_| missing <= base.index) else {
+            return Err(damaged(self.hole.unwrap_or_else(|| "entries are missing".into())));
+        };
+        let format = Some(Arc::new(Format { cluster, node, members: label.members.clone() }));
+        Ok(DiskImage { format, incarnation, hard, log: self.log.into(), base, snapshot })
+    }
+}
+
+/// Loads a snapshot. The inner error says how its file is damaged.
+fn read_snapshot(
+    folder: &dyn Folder,
+    meta: &SnapshotMeta,
+    described: &SnapshotFile,
+) -> Result<Result<Arc<Snapshot>, String>, StoreError> {
+    let name = name(SNAPSHOT, described.number);
+    let file = match folder.open(&name, false) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Err(format!("{name} is missing"))),
+        file => file.doing("opening", &name)?,
+    };
+    let mut bytes = vec![0; described.stored as usize];
+    if let Err(error) = file.read(0, &mut bytes) {
+        return Ok(Err(format!("{name} cannot be read ({error})")));
+    }
+    let data = match (crc32c::crc32c(&bytes) == described.checksum, described.compressed) {
+        (true, true) => lz4_flex::block::decompress(&bytes, described.length as usize).ok(),
+        (true, false) => Some(bytes),
+        (false, _) => None,
+    };
+    let snapshot = data.map(|data| Arc::new(Snapshot { meta: meta.clone(), data: data.into() }));
+    Ok(snapshot.ok_or_else(|| format!("{name} does not match its checksum")))
+}

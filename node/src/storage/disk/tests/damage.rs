@@ -1,0 +1,156 @@
+//! Flipped bits, read errors and lost files: the store starts with all its content, or says what is wrong.
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::Base;
+use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::types::{NodeId, Term};
+
+use super::simulated::{Machine, Simulated};
+use super::world::{World, store};
+use super::{Drawn, Parts, append, compact, content, count, formatted, last, nothing};
+use crate::storage::disk::folder::{BLOCK, Folder};
+use crate::{Refusal, Store, StoreError};
+
+/// How often each result was seen.
+#[derive(Debug, Default)]
+struct Seen {
+    started: u32,
+    damaged: u32,
+    lost_tail: u32,
+    unusable: u32,
+    unreadable: u32,
+}
+
+fn open<H: Drawn>(machine: Machine) -> Result<DiskImage<H>, StoreError> {
+    store(&Simulated::new(machine, 0), 2).start(|_| Ok(())).map(|image| content(&image))
+}
+
+fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
+    let raft = crate::storage::disk::repair::as_raft(&written.hard);
+    match open::<H>(machine) {
+        Ok(image) => {
+            // Raft may give up the entries that its snapshot covers.
+            let mut shortened = written.clone();
+            let compact = written.snapshot.as_ref().filter(|_| raft.is_some()).map(|snapshot| snapshot.meta.base());
+            shortened.apply(&Write { compact, ..nothing() }).unwrap();
+            assert!(image == *written || image == shortened, "damage changes the content silently");
+            seen.started += 1;
+        }
+        Err(StoreError::Damaged(damage)) => {
+            let told = HardState { current_term: damage.term, voted_for: damage.vote };
+            assert_eq!((Some(&told), damage.last), (raft, last(written)));
+            seen.damaged += 1;
+        }
+        Err(StoreError::LostTail { .. }) => seen.lost_tail += 1,
+        Err(StoreError::Unusable(_)) if raft.is_none() => seen.unusable += 1,
+        Err(StoreError::Io(_)) => seen.unreadable += 1,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// Damages each block of each file in turn, and removes each file.
+fn damage_everywhere<H: Drawn>() -> Seen {
+    let mut seen = Seen::default();
+    for seed in 0..count(12) {
+        let mut world = World::<H>::new(seed);
+        world.init(&formatted(1)).unwrap();
+        for _ in 0..2 {
+            world.open().unwrap();
+            (0..10).for_each(|_| world.step().unwrap());
+        }
+        // A read error must not shorten the log even before the slots prove its last frame.
+        let unproven = world.machine();
+        world.store.idle().unwrap();
+        let proven = world.machine();
+        for (name, length) in proven.files() {
+            for block in 0..length.div_ceil(BLOCK as u64) {
+                let (start, rest) = (block * BLOCK as u64, length - block * BLOCK as u64);
+                for within in [16, 100, BLOCK as u64] {
+                    let bit = 8 * start + world.rng.below(8 * within.min(rest));
+                    check(proven.clone().flip(&name, bit), world.image(), &mut seen);
+                }
+                let mut machine = unproven.clone();
+                machine.unreadable = Some((name.clone(), block as usize));
+                check(machine, world.image(), &mut seen);
+            }
+            let folder = Simulated::new(proven.clone(), 0);
+            if name != "slots" && folder.remove(&name).is_ok() {
+                check(folder.get().machine.clone(), world.image(), &mut seen);
+            }
+        }
+    }
+    println!("{seen:?}");
+    assert!(seen.started > 0 && seen.lost_tail > 0 && seen.unreadable > 0);
+    seen
+}
+
+#[test]
+fn damage_never_shortens_a_log_of_raft_silently() {
+    assert!(damage_everywhere::<HardState>().damaged > 0);
+}
+
+#[test]
+fn damage_never_loses_a_partial_write_silently() {
+    assert!(damage_everywhere::<Parts>().unusable > 0);
+}
+
+#[test]
+fn damage_to_one_slot_takes_back_neither_a_raised_format_nor_a_retirement() {
+    for bit in [200, 8 * BLOCK as u64 + 200] {
+        let mut world = World::<HardState>::new(0);
+        world.init(&formatted(1)).unwrap();
+        world.open().unwrap();
+        world.raise().unwrap();
+        world.crash(|machine, _| machine.flip("slots", bit));
+        world.open().unwrap();
+        world.retire();
+        world.crash(|machine, _| machine.flip("slots", bit));
+        assert_eq!(world.open(), Err(StoreError::Retired));
+    }
+}
+
+/// A vote for n2 in term 4, and three entries. Each frame takes one block, and that of the second entry is damaged.
+fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
+    let mut world = World::new(0);
+    world.init(&formatted(1)).unwrap();
+    world.open().unwrap();
+    for n in 0..3 {
+        let hard = (n == 1).then_some(HardState { current_term: Term(4), voted_for: Some(NodeId(2)) });
+        world.write(&[Write { hard, ..append(world.image(), vec![n]) }]).unwrap();
+    }
+    then(&mut world);
+    world.crash(|machine, _| machine.flip("log-0000000001", 8 * (3 * BLOCK as u64 + 20)));
+    world
+}
+
+#[test]
+fn a_node_starts_where_its_snapshot_covers_the_hole() {
+    let at = |world: &World<HardState>, n: usize| Base { index: world.image().log[n].index, term: Term(1) };
+    let covered = |n| with_hole(|world| world.write(&[compact(at(world, n), Base::NONE, vec![1])]).unwrap());
+    assert!(matches!(covered(0).open(), Err(StoreError::Damaged(_))));
+
+    let mut world = covered(1).recorded();
+    let compact = Some(at(&world, 1));
+    world.allowed.images[0].apply(&Write { compact, ..nothing() }).unwrap();
+    world.open().unwrap();
+    assert_eq!(world.image().log.len(), 1);
+    world.cut_everywhere(false);
+}
+
+#[test]
+fn a_repair_can_be_cut_anywhere() {
+    let mut world = with_hole(|_| {}).recorded();
+    let mut peer = DiskImage { format: formatted::<HardState>(3).format, ..world.image().clone() };
+    peer.hard.voted_for = Some(NodeId(3));
+    let mut behind = peer.clone();
+    let end = last(&peer);
+    behind.log.pop();
+    let refused = store(&Simulated::new(world.machine(), 0), 2).take_over(behind.clone());
+    assert_eq!(refused, Err(Refusal::Behind(last(&behind)).into()));
+
+    peer.apply(&compact(end, Base::NONE, vec![3; 5000])).unwrap();
+    peer.apply(&append(&peer, vec![4; 5000])).unwrap();
+    let DiskImage { format, hard, .. } = world.image().clone();
+    world.repair(peer.clone(), DiskImage { format, hard, ..peer });
+    world.cut_everywhere(false);
+}

@@ -1,0 +1,192 @@
+//! The power-cut test. `docs/storage.md` lists its invariants, and `World::open` checks them at every start.
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::Base;
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::{LogIndex, Term};
+
+use super::simulated::Fate;
+use super::world::World;
+use super::{Drawn, Parts, append, compact, count, formatted, last};
+use crate::storage::disk::folder::{BLOCK, Folder};
+use crate::{Store, StoreError};
+
+fn started<H: Drawn>(seed: u64) -> World<H> {
+    let mut world = World::new(seed);
+    world.init(&formatted(1)).unwrap();
+    world.open().unwrap();
+    world
+}
+
+fn write<H: Drawn>(world: &mut World<H>, payload: Vec<u8>) {
+    world.write(&[append(world.image(), payload)]).unwrap();
+}
+
+fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) {
+    let end = last(world.image());
+    world.write(&[compact(end, end, vec![7; bytes])]).unwrap();
+}
+
+/// Records a life from `init` to `retire`, and cuts it after each operation.
+fn every_prefix<H: Drawn>() {
+    let mut checked = 0;
+    for seed in 0..count(1) {
+        let mut world = World::<H>::new(seed).recorded();
+        world.init(&formatted(1)).unwrap();
+        for _ in 0..2 {
+            world.open().unwrap();
+            (0..20).for_each(|_| world.step().unwrap());
+            world.raise().unwrap();
+        }
+        world.tend().unwrap();
+        assert!(world.machine().files().iter().all(|(name, _)| name != "log-0000000001"), "segments were recycled");
+        world.retire();
+        checked += world.cut_everywhere(false);
+    }
+    println!("{checked} restarts");
+}
+
+#[test]
+fn every_prefix_of_a_trace_of_raft_recovers() {
+    every_prefix::<HardState>();
+}
+
+#[test]
+fn every_prefix_of_a_trace_of_partial_writes_recovers() {
+    every_prefix::<Parts>();
+}
+
+#[test]
+fn a_restore_is_whole_or_absent() {
+    let (mut image, base) = (formatted::<HardState>(1), Base { index: LogIndex(1 << 32), term: Term(3) });
+    image.apply(&compact(base, base, vec![5; 5000])).unwrap();
+    let mut world = World::new(0).recorded();
+    world.init(&image).unwrap();
+    world.cut_everywhere(false);
+}
+
+/// The start frame must repeat a frame that only the page cache holds, also if that start is cut short.
+#[test]
+fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
+    let mut checked = 0;
+    for seed in 0..count(3) {
+        let mut world = started::<Parts>(seed);
+        (0..seed % 4).for_each(|_| write(&mut world, vec![1]));
+        world.tend().unwrap();
+        world = world.recorded();
+        world.folder.get().sync_fails_after = 0;
+        let batch = [Write { hard: Some(Parts(vec![1])), ..append(world.image(), vec![2; 5000]) }];
+        let failure = world.write(&batch).unwrap_err();
+        assert_eq!(world.store.write(&[]), Err(failure), "a failed sync is never tried again");
+        checked += world.cut_everywhere(true);
+    }
+    println!("{checked} restarts");
+}
+
+/// A slot that only the page cache holds must not be the last good one while the other is written.
+#[test]
+fn two_crashes_cannot_take_both_slots() {
+    let mut world = started::<HardState>(0);
+    write(&mut world, vec![1]);
+    world = world.recorded();
+    world.store.idle().unwrap();
+    world.cut_everywhere(true);
+}
+
+/// Four lives of a node. Each ends in a kill or a failed sync, and then perhaps in a power cut.
+fn drawn_run<H: Drawn>(seed: u64) {
+    let mut world = if seed % 16 < 2 { World::<H>::new(seed) } else { started(seed) };
+    for _ in 0..4 {
+        let bound = [12, 80][world.rng.below(2) as usize];
+        match world.rng.below(2) {
+            0 => world.folder.get().killed_after = world.rng.below(bound),
+            _ => world.folder.get().sync_fails_after = world.rng.below(bound / 4),
+        }
+        let mut life = || {
+            match world.open() {
+                Err(error) if world.allowed.permits(&error) => {
+                    world.init(&formatted(1)).and_then(|()| world.open())?;
+                }
+                opened => opened?,
+            }
+            (0..40).try_for_each(|_| world.step())
+        };
+        if let Err(error) = life() {
+            assert!(matches!(error, StoreError::Io(_)) && world.folder.get().failed, "{error}");
+        }
+        world.crash(|machine, rng| match rng.below(4) {
+            0 => machine,
+            1 => machine.evict(),
+            _ => machine.cut(|| Fate::draw(rng)),
+        });
+    }
+    world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+    assert!(world.restart());
+}
+
+#[test]
+fn drawn_cuts_lose_nothing_that_was_acknowledged() {
+    for seed in 0..count(500) {
+        let run = if seed % 2 == 0 { drawn_run::<HardState> } else { drawn_run::<Parts> };
+        assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "run {seed} fails");
+    }
+}
+
+/// A client knows the format and the segment's number, but not the secret.
+#[test]
+fn a_frame_inside_a_value_is_not_a_frame() {
+    let mut other = started::<HardState>(1);
+    (0..6).for_each(|_| write(&mut other, vec![1]));
+    let mut frame = vec![0; BLOCK];
+    other.folder.open("log-0000000001", false).unwrap().read(7 * BLOCK as u64, &mut frame).unwrap();
+    // One of the copies starts on a block, wherever the value starts.
+    let copies = (0..100).flat_map(|_| frame.iter().copied().take(BLOCK - 1)).collect();
+
+    let mut world = started::<HardState>(2);
+    world.folder.get().killed_after = 90;
+    world.write(&[append(world.image(), copies)]).unwrap_err();
+    world.crash(|machine, _| machine);
+    assert!(world.restart());
+}
+
+#[test]
+fn a_thousand_starts_leave_a_bounded_folder() {
+    let mut world = started::<HardState>(0);
+    write(&mut world, vec![1]);
+    snapshot(&mut world, 100);
+    for start in 0..1000 {
+        // Each life leaves a snapshot's file that no frame names, or a part of it.
+        world.folder.get().killed_after = 2 + start % 5;
+        let _ = world.store.disk().stage_snapshot(LogIndex(9), Default::default(), &vec![1; 100].into());
+        world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+        world.open().unwrap();
+        world.tend().unwrap();
+        let machine = world.machine();
+        assert!(machine.files().len() <= 8 && machine.used() <= 32 * BLOCK as u64, "{:?}", machine.files());
+    }
+}
+
+/// Another program fills the disk. The reserve still takes the snapshot that frees the log.
+#[test]
+fn a_full_disk_gives_up_its_reserve_and_gets_it_back() {
+    let mut world = started::<HardState>(0);
+    snapshot(&mut world, 9000);
+    for _ in 0..12 {
+        write(&mut world, vec![1]);
+        world.tend().unwrap();
+    }
+    let has_reserve = |world: &World<_>| world.machine().files().iter().any(|(name, _)| name == "reserve");
+    assert!(world.store.disk().has_room() && has_reserve(&world));
+
+    world = world.recorded();
+    let used = world.machine().used();
+    world.folder.get().machine.capacity = used;
+    world.tend().unwrap();
+    assert!(!world.store.disk().has_room());
+    snapshot(&mut world, 9000);
+    assert!(!has_reserve(&world) && !world.store.disk().has_room());
+    write(&mut world, vec![1]);
+    world.tend().unwrap();
+    assert!(world.store.disk().has_room() && has_reserve(&world));
+    world.cut_everywhere(false);
+}

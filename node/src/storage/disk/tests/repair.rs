@@ -1,0 +1,319 @@
+//! Explores the repair of a damaged log with real Raft nodes, drawn partitions and two crashes. No node lies.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorumscope_core::entry::{Entry, Proposal};
+use quorumscope_core::executor::{Executor, Machine, Output};
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Applied, Input, Role};
+use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Span, Term};
+
+use super::{CLUSTER, append, count, formatted, last};
+use crate::Damage;
+use crate::Refusal;
+use crate::repair;
+
+type Image = DiskImage<HardState>;
+
+/// What a damaged node does.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Cure {
+    /// It calls [`repair`] with a peer's image, which may be old.
+    TakeOver,
+    /// Wrong: it cuts its log at the hole.
+    CutAtTheHole,
+    /// Wrong: it cuts its log at the hole if a majority lacks that entry. Otherwise it takes over.
+    CutWhatAMajorityLacks,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    Crash(usize),
+    Return(usize),
+}
+
+/// The orders in which two crashes can overlap. The first and the second may hit any nodes, also the same one.
+const ORDERS: [[Event; 4]; 3] = {
+    use Event::{Crash, Return};
+    [
+        [Crash(0), Return(0), Crash(1), Return(1)],
+        [Crash(0), Crash(1), Return(0), Return(1)],
+        [Crash(0), Crash(1), Return(1), Return(0)],
+    ]
+};
+
+/// The log alone decides here, so the state is empty.
+struct Stateless;
+
+impl Machine for Stateless {
+    fn apply(&mut self, _: &Entry) -> Option<Applied> {
+        None
+    }
+
+    fn read(&self, _: &[u8]) -> Bytes {
+        Bytes::new()
+    }
+
+    fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
+        (Digest(0), Bytes::from_static(b"state"))
+    }
+
+    fn restore(&mut self, _: &Snapshot) -> Result<(), NotAState> {
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum State {
+    #[default]
+    Up,
+    Down,
+    /// It returns as soon as it can.
+    Returning,
+}
+
+struct Node {
+    executor: Executor<Raft, Stateless>,
+    state: State,
+    /// The damaged entry, or the base if the snapshot is damaged.
+    hole: Option<LogIndex>,
+}
+
+struct Run {
+    config: Config<AllOn>,
+    nodes: Vec<Node>,
+    network: Vec<(usize, usize, Message)>,
+    /// The images that peers have offered so far.
+    offers: Vec<Image>,
+    /// The term of each committed entry, and the term in which a node first knew it.
+    committed: BTreeMap<LogIndex, (Term, Term)>,
+    leaders: BTreeMap<Term, usize>,
+    cure: Cure,
+    repairs: u64,
+    now: Now,
+    rng: Rng,
+}
+
+/// What went wrong.
+type Checked = Result<(), &'static str>;
+
+const LOST: &str = "a committed entry is lost";
+
+fn id(node: usize) -> NodeId {
+    NodeId(node as u32 + 1)
+}
+
+fn damage(image: &Image) -> Damage {
+    let (node, HardState { current_term, voted_for }) = (image.format.as_ref().unwrap().node, image.hard.clone());
+    Damage { what: String::new(), cluster: CLUSTER, node, term: current_term, vote: voted_for, last: last(image) }
+}
+
+fn term_at(image: &Image, index: LogIndex) -> Option<Term> {
+    image.entries(index, index).first().map(|entry| entry.term)
+}
+
+impl Run {
+    fn new(size: usize, cure: Cure, seed: u64) -> Self {
+        let (voters, mut rng): (Vec<_>, _) = ((0..size).map(id).collect(), Rng::new(seed, 0));
+        let mut config = Config::new(voters.clone(), AllOn);
+        (config.pre_vote, config.check_quorum) = (rng.below(2) == 0, false);
+        (config.max_entries_per_append, config.snapshots.retained_entries) = (1 + 7 * rng.below(2) as u32, 0);
+        let start = |node| {
+            let image = DiskImage::formatted(CLUSTER, id(node), Membership::of(voters.clone()));
+            let executor = Executor::recover(&config, id(node), image, Stateless, rng.bits(), Now::default());
+            Node { executor, state: State::Up, hole: None }
+        };
+        let nodes = (0..size).map(start).collect();
+        let (network, offers, committed, leaders, now) = Default::default();
+        Self { config, nodes, network, offers, committed, leaders, cure, repairs: 0, now, rng }
+    }
+
+    fn draw(&mut self, bound: usize) -> usize {
+        self.rng.below(bound as u64) as usize
+    }
+
+    /// Steps a node, and checks Election Safety, State Machine Safety and Leader Completeness (Raft paper, Figure 3).
+    fn step(&mut self, node: usize, input: Input<Message>) -> Checked {
+        let Node { executor, state: State::Up, .. } = &mut self.nodes[node] else { return Ok(()) };
+        let before = executor.protocol().commit_index();
+        let send = |output| {
+            if let Output::Send(to, message) = output {
+                self.network.push((node, to.0 as usize - 1, message));
+            }
+        };
+        executor.step(self.now, input, send).map_err(|broken| broken.0)?;
+        let (raft, image) = (executor.protocol(), executor.image());
+        for entry in image.entries(before.max(image.base.index).next(), raft.commit_index()) {
+            if self.committed.entry(entry.index).or_insert((entry.term, raft.current_term())).0 != entry.term {
+                return Err(LOST);
+            }
+        }
+        if raft.role() == Role::Leader {
+            if *self.leaders.entry(raft.current_term()).or_insert(node) != node {
+                return Err("a term has two leaders");
+            }
+            let mut due = self.committed.range(image.base.index.next()..).filter(|(_, at)| at.1 <= raft.current_term());
+            if due.any(|(index, (term, _))| term_at(image, *index) != Some(*term)) {
+                return Err(LOST);
+            }
+        }
+        Ok(())
+    }
+
+    fn leader(&self) -> Option<usize> {
+        let leads = |node: &Node| node.state == State::Up && node.executor.protocol().role() == Role::Leader;
+        self.leaders.values().rev().copied().find(|node| leads(&self.nodes[*node]))
+    }
+
+    /// Time passes, and a drawn group talks. Its first node's timer fires, and a leader there gets a command.
+    fn phase(&mut self) -> Checked {
+        let (size, wait) = (self.nodes.len(), Span::from_millis(400));
+        self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
+        let first = self.leader().filter(|_| self.rng.below(3) > 0).unwrap_or_else(|| self.draw(size));
+        let is_leader = self.leader() == Some(first);
+        let mut group = vec![first];
+        let wanted = if is_leader && self.draw(4) > 0 { 2 } else { size / 2 + 1 };
+        while group.len() < wanted {
+            group.extend(Some(self.draw(size)).filter(|node| !group.contains(node)));
+        }
+        self.step(first, Input::DeadlineReached)?;
+        if is_leader && self.draw(2) == 0 {
+            self.step(first, Input::Propose(vec![Proposal::new(ClientId(1), RequestNumber(1), vec![1])]))?;
+        }
+        for _ in 0..[4, 60, 60][self.draw(3)] {
+            let inside = |(_, (from, to, _)): &(usize, &(usize, usize, _))| group.contains(from) && group.contains(to);
+            let ready: Vec<_> = self.network.iter().enumerate().filter(inside).map(|(at, _)| at).collect();
+            if ready.is_empty() {
+                break;
+            }
+            let at = ready[self.draw(ready.len())];
+            let (from, to, message) = self.network.swap_remove(at);
+            self.step(to, Input::Receive { from: id(from), message })?;
+        }
+        // The network loses half of the other messages, and delivers the rest late.
+        self.network.retain(|_| self.rng.below(2) == 0);
+        if self.draw(8) == 0 {
+            self.step(first, Input::TakeSnapshot)?;
+        }
+        self.offers.push(self.nodes[first].executor.image().clone());
+        Ok(())
+    }
+
+    fn crash(&mut self, node: usize, damaged: bool) {
+        let back = self.rng.below(2);
+        let Node { executor, state, hole } = &mut self.nodes[node];
+        let image = executor.image();
+        *state = State::Down;
+        *hole = hole.or(damaged.then(|| LogIndex(image.last_index().0.saturating_sub(back)).max(image.base.index)));
+    }
+
+    /// The image that a damaged node starts with. `None` if it must stay silent for now.
+    fn cured(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
+        let mut own = self.nodes[node].executor.image().clone();
+        let up = || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
+        let lacking = up().filter(|peer| peer.base.index < hole && term_at(peer, hole) != term_at(&own, hole)).count();
+        let cuts = match self.cure {
+            Cure::TakeOver => false,
+            Cure::CutAtTheHole => true,
+            Cure::CutWhatAMajorityLacks => lacking > self.nodes.len() / 2,
+        };
+        if cuts && hole > own.base.index {
+            own.log.retain(|entry| entry.index < hole);
+            return Some(own);
+        }
+        let offers = self.offers.iter().chain(up());
+        let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&own), peer.clone()).ok()).collect();
+        let image = (!accepted.is_empty()).then(|| accepted.swap_remove(self.draw(accepted.len())))?;
+        self.repairs += 1;
+        Some(Image { incarnation: own.incarnation, ..image })
+    }
+
+    fn start_returning_nodes(&mut self) {
+        for node in 0..self.nodes.len() {
+            let image = match self.nodes[node] {
+                Node { state: State::Returning, hole: Some(hole), .. } => self.cured(node, hole),
+                Node { state: State::Returning, ref executor, .. } => Some(executor.image().clone()),
+                Node { .. } => None,
+            };
+            if let Some(mut image) = image {
+                image.incarnation.0 += 1;
+                let executor = Executor::recover(&self.config, id(node), image, Stateless, self.rng.bits(), self.now);
+                self.nodes[node] = Node { executor, state: State::Up, hole: None };
+            }
+        }
+    }
+
+    fn phases(&mut self, count: usize) -> Checked {
+        (0..count).try_for_each(|_| {
+            self.start_returning_nodes();
+            self.phase()
+        })
+    }
+
+    /// The number `case` selects the order, the two nodes, and which crashes damage the log.
+    fn explore(&mut self, case: usize) -> Checked {
+        let size = self.nodes.len();
+        let (order, damaged) = (ORDERS[case % 3], [[true, true], [true, false], [false, true]][case / 3 % 3]);
+        let victims = [case / 9 % size, case / 9 / size % size];
+        self.phases(4)?;
+        for event in order {
+            match event {
+                Event::Crash(which) => self.crash(victims[which], damaged[which]),
+                Event::Return(which) if self.nodes[victims[which]].state == State::Down => {
+                    self.nodes[victims[which]].state = State::Returning;
+                }
+                Event::Return(_) => {}
+            }
+            let count = self.draw(3);
+            self.phases(count)?;
+        }
+        self.phases(5)
+    }
+}
+
+#[test]
+fn taking_over_a_log_that_is_no_less_up_to_date_loses_no_committed_entry() {
+    for size in [3, 5] {
+        let (runs, mut repairs, mut commits) = (count(4) * 225, 0, 0);
+        for seed in 0..runs {
+            let mut run = Run::new(size, Cure::TakeOver, seed);
+            assert_eq!(run.explore(seed as usize), Ok(()), "{size} nodes, run {seed}");
+            (repairs, commits) = (repairs + run.repairs, commits + run.committed.len() as u64);
+        }
+        println!("{size} nodes: {runs} runs, {repairs} repairs, {commits} committed entries");
+        assert!(repairs > runs / 2 && commits > runs);
+    }
+}
+
+#[test]
+fn both_ways_of_cutting_the_log_lose_a_committed_entry() {
+    for (size, cure) in [(3, Cure::CutAtTheHole), (5, Cure::CutWhatAMajorityLacks)] {
+        let found = (0..20_000).find(|seed| Run::new(size, cure, *seed).explore(*seed as usize) == Err(LOST));
+        println!("{cure:?} loses an entry in run {found:?}");
+        assert!(found.is_some(), "{cure:?}");
+    }
+}
+
+#[test]
+fn a_repair_keeps_the_vote_only_while_the_term_stays() {
+    let image = |node, term, vote: Option<u32>| {
+        let mut image = formatted(node);
+        image.hard = HardState { current_term: Term(term), voted_for: vote.map(NodeId) };
+        image.apply(&append(&image, vec![1])).unwrap();
+        image
+    };
+    let own = damage(&image(1, 4, Some(2)));
+    for (peer_term, expected) in [(3, image(1, 4, Some(2))), (4, image(1, 4, Some(2))), (5, image(1, 5, None))] {
+        assert_eq!(repair(&own, image(3, peer_term, Some(3))), Ok(expected));
+    }
+    assert_eq!(repair(&own, image(1, 4, None)), Err(Refusal::Foreign));
+    assert_eq!(repair(&Damage { cluster: 8, ..own.clone() }, image(3, 4, None)), Err(Refusal::Foreign));
+    let without_snapshot = Image { base: own.last, ..formatted(3) };
+    assert_eq!(repair(&own, without_snapshot), Err(Refusal::Incomplete));
+}

@@ -1,0 +1,282 @@
+//! A folder in memory with a page cache. It records its state after each operation.
+//!
+//! A power cut keeps what was synced. Of the blocks, lengths and names written since, any subset survives, and a block
+//! may be garbage. A failed sync writes any subset of the blocks and marks all of them as clean.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use quorumscope_core::rng::Rng;
+
+use crate::storage::disk::folder::{BLOCK, File, Folder, Lock};
+
+/// What becomes of one unsynced change.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Fate {
+    Lost,
+    Kept,
+    /// A block is kept up to this byte, and garbage follows. A name or a length is kept.
+    Torn(usize),
+}
+
+impl Fate {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        let torn = Self::Torn(rng.below(BLOCK as u64) as usize >> rng.below(12));
+        [Self::Lost, Self::Kept, Self::Kept, torn][rng.below(4) as usize]
+    }
+}
+
+#[derive(Clone, Default)]
+struct Content {
+    /// A missing block is zero.
+    blocks: BTreeMap<usize, Arc<[u8; BLOCK]>>,
+    length: u64,
+}
+
+#[derive(Clone, Default)]
+struct Inode {
+    cached: Content,
+    durable: Content,
+    dirty: BTreeSet<usize>,
+}
+
+impl Inode {
+    fn write_back(&mut self, fate: &mut dyn FnMut() -> Fate) {
+        for number in std::mem::take(&mut self.dirty) {
+            let mut block = self.cached.blocks[&number].clone();
+            match fate() {
+                Fate::Lost => continue,
+                Fate::Kept => {}
+                Fate::Torn(at) => Arc::make_mut(&mut block)[at..].copy_from_slice(&[0xA5; BLOCK][at..]),
+            }
+            self.durable.blocks.insert(number, block);
+        }
+        if self.durable.length != self.cached.length && fate() != Fate::Lost {
+            self.durable.length = self.cached.length;
+        }
+    }
+}
+
+/// The disk and the page cache at one moment.
+#[derive(Clone, Default)]
+pub(super) struct Machine {
+    inodes: Vec<Arc<Inode>>,
+    names: BTreeMap<String, usize>,
+    durable_names: BTreeMap<String, usize>,
+    /// The unsynced changes of names: the name that goes, the name that comes, and the inode.
+    renames: Vec<(Option<String>, Option<String>, usize)>,
+    /// A file and a block that cannot be read.
+    pub(super) unreadable: Option<(String, usize)>,
+    pub(super) capacity: u64,
+}
+
+impl Machine {
+    pub(super) fn new() -> Self {
+        Self { capacity: 1 << 30, ..Self::default() }
+    }
+
+    /// The machine after a power cut. `fate` decides on each unsynced change.
+    pub(super) fn cut(mut self, mut fate: impl FnMut() -> Fate) -> Self {
+        for (old, new, inode) in std::mem::take(&mut self.renames) {
+            if fate() != Fate::Lost {
+                old.map(|old| self.durable_names.remove(&old));
+                self.durable_names.extend(new.map(|new| (new, inode)));
+            }
+        }
+        self.names = self.durable_names.clone();
+        for inode in self.names.values() {
+            let inode = Arc::make_mut(&mut self.inodes[*inode]);
+            inode.write_back(&mut fate);
+            let length = inode.durable.length;
+            inode.durable.blocks.retain(|number, _| ((number * BLOCK) as u64) < length);
+            inode.cached = inode.durable.clone();
+        }
+        self
+    }
+
+    /// The machine after the kernel has dropped its clean pages.
+    pub(super) fn evict(mut self) -> Self {
+        for inode in self.names.values() {
+            let Inode { cached, durable, dirty } = Arc::make_mut(&mut self.inodes[*inode]);
+            let unsynced: Vec<_> = dirty.iter().map(|number| (*number, cached.blocks[number].clone())).collect();
+            cached.blocks = durable.blocks.clone();
+            cached.blocks.extend(unsynced);
+        }
+        self
+    }
+
+    /// The machine with one bit of a synced file flipped.
+    pub(super) fn flip(mut self, name: &str, bit: u64) -> Self {
+        let (inode, byte) = (Arc::make_mut(&mut self.inodes[self.names[name]]), bit as usize / 8);
+        let block = inode.durable.blocks.entry(byte / BLOCK).or_insert_with(|| Arc::new([0; BLOCK]));
+        Arc::make_mut(block)[byte % BLOCK] ^= 1 << (bit % 8);
+        inode.cached = inode.durable.clone();
+        self
+    }
+
+    pub(super) fn files(&self) -> Vec<(String, u64)> {
+        self.names.iter().map(|(name, inode)| (name.clone(), self.inodes[*inode].cached.length)).collect()
+    }
+
+    pub(super) fn used(&self) -> u64 {
+        self.names.values().map(|inode| self.inodes[*inode].cached.length).sum()
+    }
+
+    fn rename(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
+        let inode = match old {
+            Some(old) => self.names.remove(old).ok_or(ErrorKind::NotFound)?,
+            None => {
+                self.inodes.push(Arc::default());
+                self.inodes.len() - 1
+            }
+        };
+        self.names.extend(new.map(|new| (new.into(), inode)));
+        self.renames.push((old.map(Into::into), new.map(Into::into), inode));
+        Ok(())
+    }
+
+    /// The inode, at least `length` bytes long.
+    fn grown(&mut self, inode: usize, length: u64) -> io::Result<&mut Inode> {
+        let more = length.saturating_sub(self.inodes[inode].cached.length);
+        if more > self.capacity.saturating_sub(self.used()) {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        let inode = Arc::make_mut(&mut self.inodes[inode]);
+        inode.cached.length += more;
+        Ok(inode)
+    }
+}
+
+/// A machine with a running process.
+pub(super) struct Running {
+    pub(super) machine: Machine,
+    /// The machine after each operation, if a test records it.
+    pub(super) trace: Option<Vec<Machine>>,
+    /// The process is killed after this many operations.
+    pub(super) killed_after: u64,
+    /// A sync of a file fails after this many syncs.
+    pub(super) sync_fails_after: u64,
+    /// Whether one of these faults has happened.
+    pub(super) failed: bool,
+    rng: Rng,
+}
+
+#[derive(Clone)]
+pub(super) struct Simulated(Arc<Mutex<Running>>);
+
+impl Simulated {
+    pub(super) fn new(machine: Machine, seed: u64) -> Self {
+        let (killed_after, sync_fails_after, rng) = (u64::MAX, u64::MAX, Rng::new(seed, 1));
+        Self(Arc::new(Mutex::new(Running { machine, trace: None, killed_after, sync_fails_after, failed: false, rng })))
+    }
+
+    pub(super) fn get(&self) -> MutexGuard<'_, Running> {
+        self.0.lock().unwrap()
+    }
+
+    fn operate(&self, operation: impl FnOnce(&mut Running) -> io::Result<()>) -> io::Result<()> {
+        let running = &mut *self.get();
+        running.failed |= running.killed_after == 0;
+        running.killed_after = running.killed_after.checked_sub(1).ok_or_else(|| io::Error::other("killed"))?;
+        let result = operation(running);
+        if let Some(trace) = &mut running.trace {
+            trace.push(running.machine.clone());
+        }
+        result
+    }
+}
+
+impl Folder for Simulated {
+    fn make(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn lock(&self) -> io::Result<Option<Lock>> {
+        Ok(Some(Box::new(())))
+    }
+
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        Ok(self.get().machine.files())
+    }
+
+    fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {
+        if create && !self.get().machine.names.contains_key(name) {
+            self.operate(|running| running.machine.rename(None, Some(name)))?;
+        }
+        let inode = *self.get().machine.names.get(name).ok_or(ErrorKind::NotFound)?;
+        Ok(Box::new(Opened { folder: self.clone(), name: name.into(), inode }))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.operate(|running| running.machine.rename(Some(from), Some(to)))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.operate(|running| running.machine.rename(Some(name), None))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.operate(|Running { machine, .. }| {
+            (machine.durable_names, machine.renames) = (machine.names.clone(), Vec::new());
+            Ok(())
+        })
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        let machine = &self.get().machine;
+        Ok(machine.capacity.saturating_sub(machine.used()))
+    }
+}
+
+struct Opened {
+    folder: Simulated,
+    name: String,
+    inode: usize,
+}
+
+impl File for Opened {
+    fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let machine = &self.folder.get().machine;
+        let content = &machine.inodes[self.inode].cached;
+        if offset + buffer.len() as u64 > content.length {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        for (part, number) in buffer.chunks_mut(BLOCK).zip(offset as usize / BLOCK..) {
+            if machine.unreadable.as_ref().is_some_and(|(name, block)| (name, *block) == (&self.name, number)) {
+                return Err(io::Error::other("input/output error"));
+            }
+            part.copy_from_slice(&content.blocks.get(&number).map_or(&[0; BLOCK], |block| block)[..part.len()]);
+        }
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        assert_eq!(offset % BLOCK as u64, 0, "a write starts on a block");
+        bytes.chunks(BLOCK).zip(offset as usize / BLOCK..).try_for_each(|(part, number)| {
+            self.folder.operate(|running| {
+                let inode = running.machine.grown(self.inode, (number * BLOCK + part.len()) as u64)?;
+                let mut block = [0; BLOCK];
+                block[..part.len()].copy_from_slice(part);
+                inode.cached.blocks.insert(number, Arc::new(block));
+                inode.dirty.insert(number);
+                Ok(())
+            })
+        })
+    }
+
+    fn allocate(&self, length: u64) -> io::Result<()> {
+        self.folder.operate(|running| running.machine.grown(self.inode, length).map(drop))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.folder.operate(|running| {
+            let fails = running.sync_fails_after == 0;
+            running.sync_fails_after = running.sync_fails_after.wrapping_sub(1);
+            running.failed |= fails;
+            let mut fate = || if fails { Fate::draw(&mut running.rng) } else { Fate::Kept };
+            Arc::make_mut(&mut running.machine.inodes[self.inode]).write_back(&mut fate);
+            if fails { Err(io::Error::other("input/output error")) } else { Ok(()) }
+        })
+    }
+}

@@ -1,0 +1,167 @@
+//! The thread that writes to the store.
+//!
+//! It takes all writes that arrived while the store was busy, so one sync covers them (group commit). A disk that hangs
+//! blocks only this thread. After a failure it ends: a failed sync is never retried.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use quorumscope_core::executor::{Frozen, Machine};
+use quorumscope_core::snapshot::Taken;
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::{Mono, Ticket};
+use tokio::sync::watch;
+
+use super::disk::{Disk, lock};
+use super::store::{Store, StoreError};
+
+/// The store hears that it is idle after this time without a write.
+const IDLE_AFTER: Duration = Duration::from_millis(100);
+
+/// The log names a write that takes longer than this. It comes close to the shortest election timeout.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
+
+/// A write that waits this long marks a slow disk.
+pub(crate) const SLOW_DISK: Duration = Duration::from_secs(1);
+
+/// A node stops if this many writes wait for its disk. The protocols' windows keep a working disk far below.
+const MAX_QUEUED_WRITES: usize = 65_536;
+
+/// One batch takes no more writes once it holds this many bytes of entries.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// The last durable ticket, and why there will be no other.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Written {
+    pub(crate) through: Option<Ticket>,
+    pub(crate) failed: Option<StoreError>,
+}
+
+/// The event loop's end of the writer. Dropping it discards the writes that have not begun, and ends the thread.
+#[derive(Debug)]
+pub(crate) struct Writer<H> {
+    shared: Arc<Shared<H>>,
+    /// The last ticket of each unfinished call of `write`, and when it began.
+    unwritten: VecDeque<(Ticket, Mono)>,
+}
+
+#[derive(Debug)]
+struct Shared<H> {
+    queue: Mutex<Queue<H>>,
+    changed: Condvar,
+}
+
+#[derive(Debug)]
+struct Queue<H> {
+    writes: Vec<Write<H>>,
+    format: Option<u8>,
+    closed: bool,
+}
+
+impl<H: Send + 'static> Writer<H> {
+    /// Starts the thread. The channel closes once the thread has released the store.
+    pub(crate) fn start(store: impl Store<H>) -> std::io::Result<(Self, watch::Receiver<Written>)> {
+        let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
+        let shared = Arc::new(Shared { queue, changed: Condvar::new() });
+        let (report, written) = watch::channel(Written::default());
+        let writer = Self { shared: Arc::clone(&shared), unwritten: VecDeque::new() };
+        std::thread::Builder::new().name("writer".into()).spawn(move || {
+            if let Err(error) = shared.write_batches(store, &report) {
+                report.send_modify(|written| written.failed = Some(error));
+            }
+        })?;
+        Ok((writer, written))
+    }
+}
+
+impl<H> Writer<H> {
+    /// Queues writes. The error is the invariant that does not hold.
+    pub(crate) fn write(&mut self, now: Mono, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
+        let Some(last) = writes.last() else { return Ok(()) };
+        self.unwritten.push_back((last.ticket, now));
+        self.change(|queue| {
+            queue.writes.append(writes);
+            if queue.writes.len() > MAX_QUEUED_WRITES { Err("the disk finishes its writes") } else { Ok(()) }
+        })
+    }
+
+    /// The event loop has heard that this write is durable.
+    pub(crate) fn on_written(&mut self, ticket: Ticket) {
+        while self.unwritten.pop_front_if(|(last, _)| *last <= ticket).is_some() {}
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.unwritten.is_empty()
+    }
+
+    /// How long the oldest unfinished write has waited.
+    pub(crate) fn wait(&self, now: Mono) -> Duration {
+        Duration::from_micros(self.unwritten.front().map_or(0, |(_, since)| (now - *since).0))
+    }
+
+    pub(crate) fn set_format(&self, level: u8) {
+        self.change(|queue| queue.format = Some(level));
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Queue<H>) -> T) -> T {
+        let result = change(&mut lock(&self.shared.queue));
+        self.shared.changed.notify_one();
+        result
+    }
+}
+
+impl<H> Drop for Writer<H> {
+    fn drop(&mut self) {
+        self.change(|queue| queue.closed = true);
+    }
+}
+
+impl<H> Shared<H> {
+    fn write_batches(&self, mut store: impl Store<H>, report: &watch::Sender<Written>) -> Result<(), StoreError> {
+        let mut batch = Vec::new();
+        loop {
+            let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.closed;
+            let waited = self.changed.wait_timeout_while(lock(&self.queue), IDLE_AFTER, is_empty);
+            let (mut queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            if queue.closed {
+                drop(queue);
+                return store.idle();
+            }
+            let (format, count) = (queue.format.take(), batch_length(&queue.writes));
+            batch.extend(queue.writes.drain(..count));
+            drop(queue);
+            if let Some(level) = format {
+                store.set_format(level)?;
+            }
+            match batch.last().map(|last| last.ticket) {
+                Some(ticket) => {
+                    let began = Instant::now();
+                    store.write(&batch)?;
+                    if began.elapsed() > SLOW_SYNC {
+                        tracing::warn!(took = ?began.elapsed(), "slow sync");
+                    }
+                    report.send_modify(|written| written.through = Some(ticket));
+                    batch.clear();
+                }
+                None => store.idle()?,
+            }
+        }
+    }
+}
+
+/// Makes a snapshot and stages its file. This blocks, so call it on another thread. The error stops the node.
+pub(crate) fn make_snapshot<M: Machine>(state: Frozen<M>, blank: M, disk: &Disk) -> Result<Taken, String> {
+    let made = state.make(blank).map_err(|_| "the node can read its last snapshot")?;
+    disk.stage_snapshot(made.index, made.digest, &made.data).map_err(|error| format!("the store failed: {error}"))?;
+    Ok(made)
+}
+
+fn batch_length<H>(writes: &[Write<H>]) -> usize {
+    let mut bytes = 0;
+    let fills = |write: &Write<H>| {
+        bytes += write.append.iter().map(|entry| entry.payload.len()).sum::<usize>();
+        bytes >= BATCH_BYTES
+    };
+    writes.iter().position(fills).map_or(writes.len(), |last| last + 1)
+}
