@@ -11,7 +11,7 @@
 //!
 //! Each layer is a folder, and imports only the layers before it.
 //!
-//! 1. `os`: clocks and random bytes.
+//! 1. `os`: clocks, random bytes and locks.
 //! 2. `storage`: the [`Store`], its files and its writer thread.
 //! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`] and [`backup`].
 //! 4. `net`: the links to the [`peers`] and to the relay.

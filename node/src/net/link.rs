@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::record::Record;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::Span;
-use quorumscope_core::wire::{Frame, Hello, MAX_FRAME_BYTES};
+use quorumscope_core::types::{Span, Time};
+use quorumscope_core::wire::{Batch, Frame, Hello, MAX_FRAME_BYTES};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -22,6 +23,9 @@ type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
 /// Frames that wait on either side: a second of a busy node's.
 const QUEUE_FRAMES: usize = 4_096;
+
+/// At most this many records wait for a connection.
+const MAX_UNPUBLISHED: usize = 4_096;
 
 /// A connection is made, and its hello answered, within this time.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
@@ -59,9 +63,13 @@ pub(crate) enum LinkEvent {
 #[derive(Debug)]
 pub(crate) struct Link {
     /// Frames to send; full means that the relay does not read.
-    pub(crate) out: mpsc::Sender<Bytes>,
+    out: mpsc::Sender<Bytes>,
     /// What arrives.
     pub(crate) events: mpsc::Receiver<LinkEvent>,
+    /// Whether the owner has heard that the relay let it in.
+    pub(crate) up: bool,
+    /// Whether frames were lost since the relay last knew everything.
+    pub(crate) lost: bool,
     task: JoinHandle<()>,
 }
 
@@ -77,7 +85,37 @@ impl Link {
         let (out, outgoing) = mpsc::channel(QUEUE_FRAMES);
         let (incoming, events) = mpsc::channel(QUEUE_FRAMES);
         let task = tokio::spawn(keep_connected(address, Rng::new(seed, 0x11), outgoing, incoming));
-        Self { out, events, task }
+        Self { out, events, up: false, lost: false, task }
+    }
+
+    /// The connection is over. The last frames may not have arrived.
+    pub(crate) fn on_down(&mut self) {
+        self.lost |= std::mem::take(&mut self.up);
+    }
+
+    /// Returns `false` if the frame is lost already.
+    pub(crate) fn send(&mut self, frame: &Frame) -> bool {
+        self.up && self.push(frame.encode())
+    }
+
+    /// Sends the records, or leaves them while there is no connection. Returns `false` if it has dropped too many.
+    pub(crate) fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
+        if self.up {
+            for frame in Batch::frames(records.drain(..), at) {
+                self.push(frame);
+            }
+        } else if records.len() > MAX_UNPUBLISHED {
+            records.clear();
+            self.lost = true;
+            return false;
+        }
+        true
+    }
+
+    fn push(&mut self, frame: Bytes) -> bool {
+        let sent = self.out.try_send(frame).is_ok();
+        self.lost |= !sent;
+        sent
     }
 }
 

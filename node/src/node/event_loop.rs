@@ -5,6 +5,7 @@
 //!
 //! `requests` handles the node's own clients, `packet` its direct links, and `relay` the relay.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,11 +17,11 @@ use quorumscope_core::protocol::OperatorAnswer;
 use quorumscope_core::record::Role;
 use quorumscope_core::snapshot::Taken;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::wire::Frame;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::relay::Relay;
-use crate::net::link::LinkEvent;
+use crate::net::link::Link;
 use crate::net::peers::Peers;
 use crate::node::gateway::Gateway;
 use crate::node::handle::{Control, FORMAT_KEY};
@@ -50,7 +51,7 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) monitor: Monitor,
     /// The cluster and the key with which it signs its clients' requests, under a Byzantine protocol.
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
-    pub(super) relay: Option<Relay>,
+    pub(super) relay: Option<Link>,
     pub(super) peers: Option<Peers>,
     pub(super) writer: Writer<P::Hard>,
     pub(super) disk: Disk,
@@ -68,6 +69,8 @@ pub(super) struct EventLoop<P: Native> {
 #[derive(Debug, Default)]
 pub(super) struct Work {
     pub(super) paused: bool,
+    /// The relay's frames that arrived during the pause.
+    pub(super) stalled: VecDeque<Frame>,
     /// Until when it may lead, once it is to stop.
     pub(super) stops: Option<Instant>,
     /// Why its store takes no more writes.
@@ -123,7 +126,7 @@ impl<P: Native> EventLoop<P> {
                     Some(control) => self.on_control(control),
                     None => return,
                 },
-                Some(event) = recv::<LinkEvent>(self.relay.as_mut().map(Relay::events)) => self.on_link(event),
+                Some(event) = recv(self.relay.as_mut().map(|relay| &mut relay.events)) => self.on_link(event),
                 Some(made) = snapshots.recv(), if runs => self.on_made(made),
                 () = &mut timer, if runs => armed = Mono(u64::MAX),
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::Report;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
@@ -16,7 +17,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::node::observed::Observed;
 use crate::node::propose::{Placed, ProposeError};
-use quorumscope_core::executor::Report;
 
 /// Sends requests to a node. Clones share the node.
 #[derive(Clone, Debug)]

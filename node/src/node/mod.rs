@@ -15,11 +15,6 @@ use quorumscope_core::types::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use self::handle::{Control, Handle};
-use self::hooks::{Hooks, NoHooks};
-use self::monitor::{Monitor, Tracing};
-use self::protocols::Native;
-use self::signatures::Keys;
 use crate::net::link::{Address, Link};
 use crate::net::peers::Peers;
 use crate::os::clock::Clock;
@@ -43,7 +38,12 @@ pub(crate) mod signatures;
 
 pub use error::{DaemonError, StartError};
 use event_loop::{EventLoop, Inboxes};
+use handle::{Control, Handle};
+use hooks::{Hooks, NoHooks};
+use monitor::{Monitor, Tracing};
+use protocols::Native;
 use requests::STATE_QUOTA_BYTES;
+use signatures::Keys;
 
 /// Requests that wait for the event loop. Further callers wait for room.
 const CONTROL_QUEUE: usize = 4_096;
@@ -170,7 +170,7 @@ impl Node {
             broken: watch::Sender::new(None),
             executor,
             signer,
-            relay: relay.map(|address| relay::Relay::new(Link::keep(address, seed))),
+            relay: relay.map(|address| Link::keep(address, seed)),
             peers,
             writer,
             disk,

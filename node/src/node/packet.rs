@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
+use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{Mono, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::EventLoop;
 use crate::node::protocols::Native;
-use quorumscope_core::executor::Outgoing;
 
 /// An image travels in parts of this size.
 const PART_BYTES: usize = 1 << 20;

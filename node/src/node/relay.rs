@@ -3,51 +3,17 @@
 //! The relay receives the node's records for the page. For a node without direct links it also carries messages and
 //! clients' requests. If records get lost, the node says so and sends its whole state.
 
-use std::collections::VecDeque;
-
-use bytes::Bytes;
+use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::{Body, DropReason};
-use quorumscope_core::wire::{Answer, Batch, Envelope, Frame, Records, decode_message, encode_message};
-use tokio::sync::mpsc;
+use quorumscope_core::wire::{Answer, Envelope, Frame, Records, decode_message, encode_message};
 
 use super::event_loop::EventLoop;
-use crate::net::link::{Link, LinkEvent};
+use crate::net::link::LinkEvent;
 use crate::node::protocols::Native;
 use crate::os::clock::Clock;
-use quorumscope_core::executor::Outgoing;
 
 /// Messages that a paused node keeps for later, as its machine's buffers would.
 const MAX_STALLED: usize = 1_024;
-
-/// Records that wait for a connection. Beyond it the node stops recording until it has one.
-const MAX_UNPUBLISHED: usize = 4_096;
-
-#[derive(Debug)]
-pub(super) struct Relay {
-    link: Link,
-    /// Whether the relay has let the node in.
-    up: bool,
-    /// Whether records were dropped since the relay last knew everything.
-    lost: bool,
-    stalled: VecDeque<Frame>,
-}
-
-impl Relay {
-    pub(super) fn new(link: Link) -> Self {
-        Self { link, up: false, lost: false, stalled: VecDeque::new() }
-    }
-
-    pub(super) fn events(&mut self) -> &mut mpsc::Receiver<LinkEvent> {
-        &mut self.link.events
-    }
-
-    /// Hands a frame to the link. A full link means that the relay does not read.
-    fn push(&mut self, frame: Bytes) -> bool {
-        let sent = self.up && self.link.out.try_send(frame).is_ok();
-        self.lost |= self.up && !sent;
-        sent
-    }
-}
 
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_link(&mut self, event: LinkEvent) {
@@ -69,11 +35,7 @@ impl<P: Native> EventLoop<P> {
                     self.executor.record_state(true, self.work.paused);
                 }
             }
-            LinkEvent::Down => {
-                // What was on its way out may not have arrived.
-                relay.lost |= relay.up;
-                relay.up = false;
-            }
+            LinkEvent::Down => relay.on_down(),
             LinkEvent::Frame(Frame::Resync { round }) => {
                 self.publish();
                 self.executor.record_state(false, self.work.paused);
@@ -84,9 +46,9 @@ impl<P: Native> EventLoop<P> {
             // A node with direct links takes no message and no request from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
             LinkEvent::Frame(frame) if self.work.paused => {
-                relay.stalled.push_back(frame);
-                if relay.stalled.len() > MAX_STALLED
-                    && let Some(Frame::Peer(lost)) = relay.stalled.pop_front()
+                self.work.stalled.push_back(frame);
+                if self.work.stalled.len() > MAX_STALLED
+                    && let Some(Frame::Peer(lost)) = self.work.stalled.pop_front()
                 {
                     self.executor.on_returned(lost.id, DropReason::ReceiverDown);
                 }
@@ -99,7 +61,7 @@ impl<P: Native> EventLoop<P> {
         if std::mem::replace(&mut self.work.paused, paused) != paused {
             self.executor.tell(if paused { Body::Paused } else { Body::Resumed });
         }
-        while !paused && let Some(frame) = self.relay.as_mut().and_then(|relay| relay.stalled.pop_front()) {
+        while !paused && let Some(frame) = self.work.stalled.pop_front() {
             self.on_frame(frame);
         }
     }
@@ -144,22 +106,16 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Publishes the records, or keeps them while there is no connection.
+    /// Publishes the records. If too many wait for a connection, the node stops recording until it has one.
     pub(super) fn publish(&mut self) {
         let Some(relay) = &mut self.relay else { return };
-        if relay.up {
-            let at = self.executor.global_time();
-            for frame in Batch::frames(self.executor.recorder().records.drain(..), at) {
-                relay.push(frame);
-            }
-        } else if self.executor.recorder().records.len() > MAX_UNPUBLISHED {
-            self.executor.recorder().records.clear();
+        let at = self.executor.global_time();
+        if !relay.publish(&mut self.executor.recorder().records, at) {
             self.executor.set_watched(false);
-            relay.lost = true;
         }
     }
 
     fn push(&mut self, frame: &Frame) -> bool {
-        self.relay.as_mut().is_some_and(|relay| relay.push(frame.encode()))
+        self.relay.as_mut().is_some_and(|relay| relay.send(frame))
     }
 }

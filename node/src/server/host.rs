@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use quorumscope_core::executor::Report;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
@@ -21,7 +22,6 @@ use crate::net::link::{Address, Link, LinkEvent};
 use crate::node::{Node, NodeSettings, StartError};
 use crate::os::clock::{Clock, unix_now_us};
 use crate::os::entropy::{NoEntropy, random_seed};
-use quorumscope_core::executor::Report;
 
 mod client;
 mod commands;
@@ -29,7 +29,6 @@ mod records;
 mod stores;
 
 use client::{Act, Client, RequestKind};
-
 use commands::Progress;
 
 /// The client that people propose by.
@@ -143,8 +142,6 @@ struct Owner {
     cluster: Cluster,
     clock: Clock,
     link: Link,
-    up: bool,
-    lost: bool,
     nodes: BTreeMap<NodeId, Owned>,
     client: Client,
     cut: BTreeSet<(Endpoint, Endpoint)>,
@@ -172,8 +169,6 @@ impl Owner {
         Ok(Self {
             clock: Clock::since_epoch(epoch_unix_us),
             link: Link::keep(Address { url: settings.url.clone(), hello }, random_seed()?),
-            up: false,
-            lost: false,
             nodes: nodes.iter().copied().zip(owned).collect(),
             client: Client::new(CLIENT, nodes.clone()),
             cut: BTreeSet::new(),
@@ -256,18 +251,15 @@ impl Owner {
     async fn on_link(&mut self, event: LinkEvent) {
         match event {
             LinkEvent::Up => {
-                self.up = true;
-                self.send(&Frame::Cluster(self.cluster.clone()));
-                self.send(&Frame::Links { cut: self.cut.iter().copied().collect() });
-                if std::mem::take(&mut self.lost) {
+                self.link.up = true;
+                self.link.send(&Frame::Cluster(self.cluster.clone()));
+                self.link.send(&Frame::Links { cut: self.cut.iter().copied().collect() });
+                if std::mem::take(&mut self.link.lost) {
                     self.record(None, None, Body::Gap { missing: None });
                     self.record_state();
                 }
             }
-            LinkEvent::Down => {
-                self.lost |= self.up;
-                self.up = false;
-            }
+            LinkEvent::Down => self.link.on_down(),
             LinkEvent::Frame(frame) => self.on_frame(frame).await,
         }
     }
@@ -292,7 +284,7 @@ impl Owner {
                 self.record_state();
                 let records = std::mem::take(&mut self.unpublished);
                 let at = self.clock.global(self.clock.now().mono);
-                self.send(&Frame::Records(Records { round: Some(round), at, records }));
+                self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
             }
             Frame::Left(node) => self.on_gone(node),
             Frame::Hello(_)
@@ -327,7 +319,7 @@ impl Owner {
                         RequestKind::Propose(proposal) => Frame::Request(Request { to, id, proposal }),
                         RequestKind::Read(request) => Frame::Read(Question { to, id, request }),
                     };
-                    if !self.send(&frame) {
+                    if !self.link.send(&frame) {
                         let reason = DropReason::ReceiverDown;
                         self.record(None, Some(id), Body::Dropped { message: id, reason });
                     }

@@ -11,7 +11,8 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::storage::{DiskImage, Foreign, Gap, Hard, Write};
 use quorumscope_core::types::{Incarnation, NodeId, Ticket};
 
-use crate::storage::disk::{Damage, Disk, Refusal, lock};
+use crate::os::lock;
+use crate::storage::disk::{Damage, Disk, Refusal};
 
 /// The store of one node. All calls block.
 pub trait Store<H>: Send + 'static {

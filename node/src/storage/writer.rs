@@ -13,8 +13,9 @@ use quorumscope_core::storage::Write;
 use quorumscope_core::types::{Mono, Ticket};
 use tokio::sync::watch;
 
-use super::disk::{Disk, lock};
+use super::disk::Disk;
 use super::store::{Store, StoreError};
+use crate::os::lock;
 
 /// The store hears that it is idle after this time without a write.
 const IDLE_AFTER: Duration = Duration::from_millis(100);

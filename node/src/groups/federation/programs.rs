@@ -19,7 +19,7 @@ use quorumscope_federation::types::{decode, encode};
 
 use super::event_loop::{EventLoop, Packet};
 use super::{PROGRAMS, Replica};
-use crate::storage::disk::lock;
+use crate::os::lock;
 
 pub(crate) use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
 

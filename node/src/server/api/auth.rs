@@ -4,7 +4,7 @@
 //! session, the request number and the body, so the cluster applies a replayed proposal once.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -16,6 +16,7 @@ use super::problem::Problem;
 use super::{Api, kv};
 use crate::node::handle::InSession;
 use crate::os::clock::unix_now_us;
+use crate::os::lock;
 use crate::setup::config::{NodeConfig, Signer};
 use crate::setup::keys;
 use crate::setup::token::{Capability, Operation, TokenError};
@@ -49,7 +50,7 @@ impl Tokens {
         let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
             return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
         };
-        let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tokens = lock(&self.0);
         if let Some(capability) = tokens.get(token) {
             return check_expiry(capability).map(|()| capability.clone());
         }

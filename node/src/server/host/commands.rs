@@ -56,12 +56,7 @@ impl Owner {
         let Some(operation) = Operation::decode(operation) else {
             return Err(Code::Malformed.with("the operation cannot be read: encode it as a set, get or delete"));
         };
-        if let Some(node) = to {
-            self.known(Endpoint::Node(node))?;
-        }
-        if !self.client.has_room() {
-            return Err(Code::Busy.with("too many operations wait for their answers; wait for one"));
-        }
+        self.may_ask(to)?;
         let acts = self.client.wish(self.clock.now().mono, to, operation);
         self.act(None, acts);
         Ok(())
@@ -71,12 +66,7 @@ impl Owner {
         let Some(Operation::Get { key }) = Operation::decode(query) else {
             return Err(Code::Malformed.with("the question cannot be read: encode it as a get"));
         };
-        if let Some(node) = to {
-            self.known(Endpoint::Node(node))?;
-        }
-        if !self.client.has_room() {
-            return Err(Code::Busy.with("too many operations wait for their answers; wait for one"));
-        }
+        self.may_ask(to)?;
         let act = self.client.read(self.clock.now().mono, to, &key, how);
         self.act(None, vec![act]);
         Ok(())
@@ -167,6 +157,17 @@ impl Owner {
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
         };
         taken(from, "hand over", answer)
+    }
+
+    /// Whether the client can take one more operation for this node.
+    fn may_ask(&self, to: Option<NodeId>) -> Result<(), Problem> {
+        if let Some(node) = to {
+            self.known(Endpoint::Node(node))?;
+        }
+        if !self.client.has_room() {
+            return Err(Code::Busy.with("too many operations wait for their answers; wait for one"));
+        }
+        Ok(())
     }
 
     fn known(&self, end: Endpoint) -> Result<(), Problem> {

@@ -5,12 +5,9 @@
 
 use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_core::wire::{Batch, Frame, Problem};
+use quorumscope_core::wire::{Frame, Problem};
 
 use super::{Lifecycle, Owner};
-
-/// Records that wait for a connection; beyond it they are dropped and said to be missing.
-const MAX_UNPUBLISHED: usize = 4_096;
 
 impl Owner {
     pub(super) fn record_cuts(&mut self) {
@@ -18,7 +15,7 @@ impl Owner {
         let cut: Vec<_> = self.cut.iter().copied().collect();
         self.record(None, None, Body::LinksCut { cut: cut.clone() });
         self.publish();
-        self.send(&Frame::Links { cut });
+        self.link.send(&Frame::Links { cut });
     }
 
     /// What the host knows and no node says.
@@ -60,31 +57,11 @@ impl Owner {
 
     /// Publishes what has been recorded, or keeps it while there is no connection.
     pub(super) fn publish(&mut self) {
-        if !self.up {
-            if self.unpublished.len() > MAX_UNPUBLISHED {
-                self.unpublished.clear();
-                self.lost = true;
-            }
-            return;
-        }
-        let at = self.clock.global(self.clock.now().mono);
-        for frame in Batch::frames(std::mem::take(&mut self.unpublished), at) {
-            self.push(frame);
-        }
+        self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
     }
 
     pub(super) fn done(&mut self, number: u64, problem: Option<Problem>) {
         self.publish();
-        self.send(&Frame::Done { number, problem });
-    }
-
-    pub(super) fn send(&mut self, frame: &Frame) -> bool {
-        self.up && self.push(frame.encode())
-    }
-
-    fn push(&mut self, frame: bytes::Bytes) -> bool {
-        let sent = self.link.out.try_send(frame).is_ok();
-        self.lost |= !sent;
-        sent
+        self.link.send(&Frame::Done { number, problem });
     }
 }

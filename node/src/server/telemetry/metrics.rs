@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use quorumscope_core::protocol::Role;
@@ -15,6 +15,7 @@ use quorumscope_core::record::Detail;
 use crate::net::peers::Peers;
 use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Reading};
 use crate::node::signatures;
+use crate::os::lock;
 
 /// The gauges for latency and throughput cover at least this long.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -88,7 +89,7 @@ impl Meter {
     }
 
     fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> Recent {
-        let mut groups = self.earlier.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = lock(&self.earlier);
         let earlier = groups.entry(group).or_insert_with(|| [(); 2].map(|()| (self.started, Counters::default())));
         if at.duration_since(earlier[1].0) >= WINDOW {
             earlier[0] = std::mem::replace(&mut earlier[1], (at, now.clone()));

@@ -14,9 +14,10 @@ use quorumscope_core::types::{Digest, LogIndex};
 
 use super::folder::{BLOCK, File, Folder};
 use super::frame::SnapshotFile;
-use super::gauges::{Gauges, lock};
+use super::gauges::Gauges;
 use super::slots::Slots;
 use super::{Doing, io_error};
+use crate::os::lock;
 use crate::storage::store::StoreError;
 
 pub(super) const LOG: &str = "log-";

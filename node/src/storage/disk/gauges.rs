@@ -1,13 +1,14 @@
 //! What other threads see of a store: its numbers, its injected faults and its snapshot files.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::files::Files;
+use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// A handle to a store's disk, for any thread. The default has no files and always has room.
@@ -110,9 +111,4 @@ impl Disk {
         self.0.sync_micros.fetch_add(began.elapsed().as_micros() as u64, Relaxed);
         Ok(())
     }
-}
-
-/// Locks a mutex. No holder panics halfway through a change, so a poisoned lock still guards a whole value.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

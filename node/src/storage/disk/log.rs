@@ -13,9 +13,9 @@ use quorumscope_core::types::LogIndex;
 use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::folder::File;
 use super::frame::{Frame, Position, Seed};
-use super::gauges::lock;
 use super::repair::as_raft;
 use super::{Doing, Durable};
+use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// The log frees a larger buffer after use.

@@ -34,10 +34,10 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use gauges::lock;
 pub use gauges::{Disk, DiskFaults, Usage};
 pub use repair::{Damage, Refusal, repair};
 
+use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
 use files::{Files, LOG, SNAPSHOT, name, numbered};
 use folder::{Folder, Lock, RealFolder};

@@ -18,11 +18,11 @@ use serde_json::{Value, json};
 
 use super::{Api, agents};
 use crate::groups::federation::Answered;
+use crate::os::lock;
 use crate::server::api::auth;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::setup::token::{Capability, Operation};
-use crate::storage::disk::lock;
 
 /// The longest request, with a JSON escape for each byte, and the other fields.
 const MAX_BODY_BYTES: usize = 6 * MAX_MESSAGE_BYTES + 1_024;

@@ -9,11 +9,11 @@ use quorumscope_federation::cluster::Cluster;
 
 use super::{Api, agents, nodes};
 use crate::groups::federation::{Decided, Figures};
+use crate::os::lock;
 use crate::server::api::body::Response;
 use crate::server::api::health::{self, Checks, Health};
 use crate::server::api::problem::Problem;
 use crate::server::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
-use crate::storage::disk::lock;
 
 /// The counts of nodes by health and of agents by state, after one entry.
 ///
