@@ -108,10 +108,8 @@ pub(crate) async fn start(config: &NodeConfig) -> Result<Launched<Handle>, Daemo
 }
 
 pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, DaemonError> {
-    config
-        .cluster
-        .genesis()
-        .ok_or_else(|| DaemonError::input("this cluster runs no agents; generate one with --federation"))
+    let missing = || DaemonError::input("this cluster runs no agents; generate one with --federation");
+    config.cluster.genesis().ok_or_else(missing)
 }
 
 /// The store names its genesis. With edited founders a replica would compute other placements than its peers.
