@@ -6,6 +6,7 @@ use quorumscope_core::entry::{Class, Proposal, Tags};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::{Payload, SessionAnswer};
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::ConfigError;
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::{Gap, Write};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};

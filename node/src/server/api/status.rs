@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use super::Api;
 use super::body::{self, Response};
 use super::problem::Problem;
-use crate::node::observed::Observed;
 
 impl Api {
     pub(super) async fn status(&self) -> Result<Response, Problem> {
