@@ -1,0 +1,67 @@
+//! The records that the host publishes.
+//!
+//! They cover crashes, cut links, client operations and the state of crashed nodes. The host sends a record before the
+//! frames that it causes. It buffers a bounded number while disconnected.
+
+use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
+use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_core::wire::{Frame, Problem};
+
+use super::{Lifecycle, Owner};
+
+impl Owner {
+    pub(super) fn record_cuts(&mut self) {
+        self.has_cut = true;
+        let cut: Vec<_> = self.cut.iter().copied().collect();
+        self.record(None, None, Body::LinksCut { cut: cut.clone() });
+        self.publish();
+        self.link.send(&Frame::Links { cut });
+    }
+
+    /// What the host knows and no node says.
+    pub(super) fn record_state(&mut self) {
+        // The page would report a healed network.
+        if self.has_cut {
+            self.record(None, None, Body::LinksCut { cut: self.cut.iter().copied().collect() });
+        }
+        for node in self.cluster.nodes.clone() {
+            if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
+                self.record_down(node, None);
+            }
+        }
+    }
+
+    /// What is left of a node that is down.
+    pub(super) fn record_down(&mut self, node: NodeId, cause: Option<RecordId>) {
+        let Some(image) = self.nodes.get(&node).map(|owned| owned.store.memory.image()) else { return };
+        let state = NodeState {
+            incarnation: image.incarnation,
+            up: false,
+            status: NodeStatus::default(),
+            hard: image.hard.into(),
+            log: image.log,
+            base: image.base,
+            snapshot: image.snapshot.map(|snapshot| snapshot.meta.clone()),
+            new_disk: image.format.is_none(),
+        };
+        self.record(Some(node), cause, Body::NodeState(Box::new(state)));
+    }
+
+    pub(super) fn record(&mut self, node: Option<NodeId>, cause: Option<RecordId>, body: Body) -> RecordId {
+        self.sequence += 1;
+        let id = RecordId { origin: NodeId(0), sequence: self.sequence };
+        let mono = self.clock.now().mono;
+        self.unpublished.push(Record { id, cause, at: self.clock.global(mono), node, mono, body });
+        id
+    }
+
+    /// Publishes what has been recorded, or keeps it while there is no connection.
+    pub(super) fn publish(&mut self) {
+        self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
+    }
+
+    pub(super) fn done(&mut self, number: u64, problem: Option<Problem>) {
+        self.publish();
+        self.link.send(&Frame::Done { number, problem });
+    }
+}
