@@ -8,15 +8,16 @@ export const binary = process.env.QUORUMSCOPE_BIN ?? join(root, "target/debug/qu
 
 export const read = (path) => readFileSync(join(root, path), "utf8");
 
-/** The paths below a folder that have this ending. */
+/** The paths below a folder that have this ending. The site's own sources are no documentation. */
 export function list(folder, ending) {
   const names = readdirSync(join(root, folder), { recursive: true });
-  return names.filter((name) => name.endsWith(ending)).sort().map((name) => `${folder}/${name}`);
+  const isTool = (name) => folder === "docs" && name.startsWith("site/");
+  return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${folder}/${name}`);
 }
 
 /** The Markdown files that the site publishes. */
 export const documents = () => [
-  ...list("docs", ".md").filter((path) => !path.startsWith("docs/site/")),
+  ...list("docs", ".md"),
   ...["wasm/package/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "STATUS.md", "CHANGELOG.md", "SECURITY.md"],
 ];
 
