@@ -1,6 +1,8 @@
 //! Does the laboratory work in a browser?
 #![cfg(target_arch = "wasm32")]
 
+#[path = "browser/federation.rs"]
+mod federation;
 mod shared;
 
 wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);

@@ -30,3 +30,9 @@ pub mod shard;
 pub mod sim;
 pub mod topology;
 pub mod types;
+
+#[cfg(test)]
+mod golden;
+#[cfg(test)]
+#[path = "../../../tests/sweep.rs"]
+mod sweep;

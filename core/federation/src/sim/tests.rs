@@ -3,40 +3,55 @@
 use super::*;
 use crate::agent::Wasm;
 use crate::rules::Rule;
+use crate::{golden, sweep};
 
 fn without(rule: Rule) -> Options {
     Options { rules: Rules::default().without(rule), ..Options::default() }
 }
 
-fn passes(script: &Script, replay: &str) -> Coverage {
+fn passes(script: &Script, replay: &str) -> Report {
     let report = run(script, &Options::default());
     assert_eq!(report.violation, None, "replay: quorumscope federation run {replay}");
-    report.coverage
+    report
+}
+
+fn line(name: &str, report: &Report) -> String {
+    golden::line(name, report.digest, report.coverage.events, report.ended)
 }
 
 #[test]
 fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+    let mut lines = String::new();
     for rule in Rule::ALL {
         let (script, invariant) = named::witness(*rule);
-        passes(&script, rule.name());
-        let broken = run(&script, &without(*rule)).violation.map(|violation| violation.invariant);
+        lines += &line(rule.name(), &passes(&script, rule.name()));
+        let report = run(&script, &without(*rule));
+        lines += &line(&format!("without-{rule}"), &report);
+        let broken = report.violation.map(|violation| violation.invariant);
         assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --without {rule}");
     }
+    golden::check("federation-witnesses", &lines);
 }
 
 #[test]
 fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
-    let mut coverage = Coverage::default();
-    (0..30).for_each(|seed| coverage.add(&passes(&draw::heavy(seed), &format!("--seed {seed}"))));
-    (0..4).for_each(|seed| coverage.add(&passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
-    assert!(coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    let regions = golden::seeds(4)
+        .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
+    let (mut coverage, mut lines) = (Coverage::default(), String::new());
+    for (kind, seed, report) in heavy.chain(regions) {
+        coverage.add(&report.coverage);
+        lines += &line(&format!("{kind}-{seed}"), &report);
+    }
+    golden::check("federation", &lines);
+    assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 #[test]
 fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
     let mut coverage = Coverage::default();
     for (case, kills) in (1..).zip(draw::kills()) {
-        let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}"));
+        let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
         assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
         coverage.add(&one);
     }

@@ -12,7 +12,7 @@ use quorumscope_core::types::{Digest, RequestNumber, Time};
 
 use super::{Coverage, Script};
 use crate::shard::{Answer, Command, Group, GroupId, MoveId, Question, Session, Slot, Value, Verdict, Write, Written};
-use crate::types::decode;
+use crate::types::{decode, digest};
 
 /// What every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -94,6 +94,11 @@ impl Checker {
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {
         self.groups.get(&id).map(|(group, _)| group)
+    }
+
+    /// A digest of all groups' states after each of their entries.
+    pub fn digest(&self) -> Digest {
+        digest(&self.groups.values().map(|(_, digests)| digests).collect::<Vec<_>>())
     }
 
     pub fn advance(&mut self, now: Time) {

@@ -13,7 +13,7 @@ mod world;
 
 use core::fmt;
 
-use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_core::types::{Digest, NodeId, Span, Time};
 
 pub use check::Invariant;
 pub use live::{GroupState, Live, Progress};
@@ -84,6 +84,8 @@ pub struct Report {
     pub violation: Option<(Invariant, String)>,
     /// The time of the violation, or the time at which the groups had settled.
     pub ended: Time,
+    /// A digest of all that the groups have applied.
+    pub digest: Digest,
     /// What has happened how often.
     pub coverage: Coverage,
     /// For each client, its longest wait for an answer after its first answer.

@@ -3,6 +3,7 @@
 use super::scripts::{calm, killed, time};
 use super::*;
 use crate::shard::Rule;
+use crate::{golden, sweep};
 
 fn passes(script: &Script, replay: &str) -> Report {
     let report = run(script);
@@ -10,25 +11,37 @@ fn passes(script: &Script, replay: &str) -> Report {
     report
 }
 
+fn line(name: &str, report: &Report) -> String {
+    golden::line(name, report.digest, report.coverage.events, report.ended)
+}
+
 #[test]
 fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+    let mut lines = String::new();
     for rule in Rule::ALL {
         let ((mut script, invariant), name) = (witness(*rule), rule.name());
-        assert_eq!(passes(&script, name).coverage.moves_done, 1);
+        let report = passes(&script, name);
+        assert_eq!(report.coverage.moves_done, 1);
+        lines += &line(name, &report);
         script.settings.off = [*rule].into_iter().collect();
-        let broken = run(&script).violation.map(|(invariant, _)| invariant);
+        let report = run(&script);
+        lines += &line(&format!("without-{name}"), &report);
+        let broken = report.violation.map(|(invariant, _)| invariant);
         assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {name} --without {name}");
     }
+    golden::check("shards-witnesses", &lines);
 }
 
 #[test]
 fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
-    let mut coverage = Coverage::default();
-    for seed in 0..12 {
-        let replay = format!("replay: quorumscope federation run --shards --seed {seed}");
-        coverage.add(&passes(&heavy(seed), &replay).coverage);
+    let (mut coverage, mut lines) = (Coverage::default(), String::new());
+    for seed in golden::seeds(30) {
+        let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --shards --seed {seed}"));
+        coverage.add(&report.coverage);
+        lines += &line(&format!("heavy-{seed}"), &report);
     }
-    assert!(coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    golden::check("shards", &lines);
+    assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 #[test]

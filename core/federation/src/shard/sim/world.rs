@@ -176,8 +176,8 @@ impl World {
         }
         let waits = self.clients().map(|client| client.longest_wait).collect();
         let checker = &mut *self.checker.borrow_mut();
-        let lines = core::mem::take(&mut checker.lines);
-        Report { violation: checker.broken.take(), ended: self.now, coverage: checker.coverage, waits, lines }
+        let (digest, lines) = (checker.digest(), core::mem::take(&mut checker.lines));
+        Report { violation: checker.broken.take(), ended: self.now, digest, coverage: checker.coverage, waits, lines }
     }
 
     pub fn voters(&self, group: GroupId) -> &[NodeId] {

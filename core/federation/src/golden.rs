@@ -1,0 +1,35 @@
+//! Is a run the same as before?
+//!
+//! The tests of whole runs compare each run with its line in `tests/golden/`. A change of behaviour changes these
+//! lines: look at what it does, then run the tests with `BLESS=1`.
+
+use std::fs;
+use std::ops::Range;
+
+use quorumscope_core::types::{Digest, Time};
+
+use crate::sweep::is_whole;
+
+/// The seeds of one kind. The quick tier runs the first eight.
+pub fn seeds(count: u64) -> Range<u64> {
+    0..if is_whole() { count } else { count.min(8) }
+}
+
+/// The line of one run.
+pub fn line(name: &str, digest: Digest, events: u64, ended: Time) -> String {
+    format!("{name} {digest} {events} {}\n", ended.0)
+}
+
+/// Compares lines with `digests-<kind>.txt`. The quick tier may leave lines out.
+#[expect(clippy::disallowed_methods, reason = "the files judge runs, and change none")]
+pub fn check(kind: &str, lines: &str) {
+    let path = format!("{}/../../tests/golden/digests-{kind}.txt", env!("CARGO_MANIFEST_DIR"));
+    let text = format!("# run, digest, events, end in microseconds\n{lines}");
+    if is_whole() && std::env::var_os("BLESS").is_some() {
+        fs::write(&path, &text).unwrap();
+    }
+    let kept = fs::read_to_string(&path).unwrap();
+    let changed = text.lines().find(|line| !kept.lines().any(|kept| kept == *line));
+    assert_eq!(changed, None, "a run differs from {path}; if that is meant, run this test with BLESS=1");
+    assert!(!is_whole() || kept == text, "{path} has other runs; if that is meant, run this test with BLESS=1");
+}

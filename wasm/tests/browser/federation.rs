@@ -1,0 +1,52 @@
+//! Do the simulations of agents and shards give their golden digests in 32-bit wasm?
+//!
+//! This build is not optimised, so it replays a part of each file. The native tests replay all.
+
+use quorumscope_core::types::{Digest, Time};
+use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::shard::{self, sim as shards};
+use quorumscope_federation::sim::{self as agents, Options, draw, named};
+use wasm_bindgen_test::wasm_bindgen_test;
+
+const GOLDEN_AGENTS: &str = concat!(
+    include_str!("../../../tests/golden/digests-federation.txt"),
+    include_str!("../../../tests/golden/digests-federation-witnesses.txt"),
+);
+const GOLDEN_SHARDS: &str = concat!(
+    include_str!("../../../tests/golden/digests-shards.txt"),
+    include_str!("../../../tests/golden/digests-shards-witnesses.txt"),
+);
+
+fn check(golden: &str, name: &str, digest: Digest, events: u64, ended: Time) {
+    let line = format!("{name} {digest} {events} {}", ended.0);
+    assert!(golden.lines().any(|golden| golden == line), "{line}");
+}
+
+#[wasm_bindgen_test]
+fn runs_of_agents_have_their_golden_digests() {
+    let replay = |name: &str, script: agents::Script, rules: Rules| {
+        let report = agents::run(&script, &Options { rules, ..Options::default() });
+        check(GOLDEN_AGENTS, name, report.digest, report.coverage.events, report.ended);
+    };
+    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), draw::heavy(seed), Rules::default()));
+    replay("regions-0", draw::regions(0), Rules::default());
+    for rule in [Rule::LeaseFromSend, Rule::TokenProof, Rule::TakeFirst] {
+        replay(rule.name(), named::witness(rule).0, Rules::default());
+        replay(&format!("without-{rule}"), named::witness(rule).0, Rules::default().without(rule));
+    }
+}
+
+#[wasm_bindgen_test]
+fn runs_of_shards_have_their_golden_digests() {
+    let replay = |name: &str, script: &shards::Script| {
+        let report = shards::run(script);
+        check(GOLDEN_SHARDS, name, report.digest, report.coverage.events, report.ended);
+    };
+    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), &shards::heavy(seed)));
+    for rule in shard::Rule::ALL {
+        let (mut script, _) = shards::witness(*rule);
+        replay(rule.name(), &script);
+        script.settings.off = [*rule].into_iter().collect();
+        replay(&format!("without-{}", rule.name()), &script);
+    }
+}
