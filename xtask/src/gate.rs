@@ -1,11 +1,12 @@
-//! What must pass before a change is merged?
+//! The two tiers of tests.
 //!
-//! A list of timed steps. A failing step names the command that repeats it, and the others still run. The optimised wasm
-//! builds use one core each, so they run beside the native builds. The tests run last, with the machine to themselves.
+//! `./test` runs the steps in [`QUICK`]. `./test all` runs all steps but `quick`, whose tests `tests` runs with every
+//! seed. A failing step names the command that repeats it, and the others still run. The optimised wasm builds use one
+//! core each, so they run beside the native builds. The tests run last, with the machine to themselves.
 //! Left out: a check against the database of advisories, which a build without network cannot reach.
 
 use crate::{element, house, licences, package, page, place, site, size, tools};
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -16,10 +17,11 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 14] = [
+const STEPS: [Step; 15] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
+    Step { name: "quick", shows: "native tests pass with a twentieth of their seeds", check: quick },
     Step { name: "clippy", shows: "no lint fires natively", check: clippy },
     Step { name: "clippy-wasm", shows: "no lint fires for wasm", check: clippy_wasm },
     Step { name: "docs", shows: "the documentation builds without warnings", check: docs },
@@ -33,16 +35,30 @@ const STEPS: [Step; 14] = [
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 
-/// All crates but the benchmark, which compiles other Raft libraries.
-const LINTED: [&str; 3] = ["--workspace", "--exclude", "quorumscope-bench"];
+/// The steps of the quick tier.
+const QUICK: [&str; 3] = ["house", "format", "quick"];
 
-/// Runs the named steps, or all, and prints a table of what passed.
+/// The cross-crate tests that the quick tier leaves out: the start of their names, and what they are.
+const SLOW: [(&str, &str); 4] = [
+    ("browser::", "tests of the page in Chromium"),
+    ("native::", "tests of real processes"),
+    ("live::", "tests of nodes behind the relay"),
+    ("parity::the_shipped_package", "replays of the golden runs in the npm package"),
+];
+
+/// The one cluster of real processes that the quick tier starts.
+const ONE_CLUSTER: &str = "native::operations::raft_survives_sigkill_of_one_and_of_all";
+
+/// Runs the quick tier, `all`, or the named steps, and prints a table of what passed.
 pub fn run(names: &[String]) -> Result<ExitCode> {
-    if let Some(unknown) = names.iter().find(|name| STEPS.iter().all(|step| step.name != **name)) {
-        let known: Vec<_> = STEPS.iter().map(|step| step.name).collect();
-        bail!("there is no step `{unknown}`; the steps are {}", known.join(", "));
+    let known = STEPS.map(|step| step.name);
+    if let Some(unknown) = names.iter().find(|name| *name != "all" && !known.contains(&name.as_str())) {
+        bail!("there is no step `{unknown}`; name `all`, or some of {}", known.join(", "));
     }
-    let chosen = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
+    let chosen = |step: &&Step| match names {
+        [] => QUICK.contains(&step.name),
+        _ => names.iter().any(|name| name == step.name || (name == "all" && step.name != "quick")),
+    };
     let start = Instant::now();
     let (last, builds): (Vec<_>, Vec<_>) =
         STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "element" | "site"));
@@ -59,6 +75,11 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     println!("{:<14} {:>8.1}", "all", start.elapsed().as_secs_f64());
     let failed = outcomes.iter().filter(|(_, _, passed)| !passed).count();
     println!("{} passed, {failed} failed", outcomes.len() - failed);
+    if names.is_empty() {
+        let others: Vec<_> = known.into_iter().filter(|name| !QUICK.contains(name)).collect();
+        println!("\nThis was the quick tier. It left out the steps {}.", others.join(", "));
+        println!("`./test all` runs them, and `./test STEP` runs one.");
+    }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -78,8 +99,35 @@ fn format() -> Result<()> {
     place::run(&mut place::cargo(&["fmt", "--all", "--check"]))
 }
 
+/// Runs the native tests unoptimised, without those in [`SLOW`]. `tests/sweep.rs` reads `QUORUMSCOPE_QUICK`.
+fn quick() -> Result<()> {
+    let cargo_test = |arguments: &[&str]| {
+        let mut command = place::cargo(&["test", "--locked", "--profile", "dev", "--no-fail-fast"]);
+        command.args(arguments).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", place::binary());
+        command
+    };
+    place::run(&mut cargo_test(&["--no-run"]))?;
+    let listed = String::from_utf8(place::output(&mut cargo_test(&["--test", "all", "--", "--list"]))?)?;
+    let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
+    ensure!(names.clone().any(|name| name == ONE_CLUSTER), "there is no test {ONE_CLUSTER}");
+
+    let mut tests = cargo_test(&["--", "--quiet", "--exact"]);
+    let mut left_out = String::from("left out: 19 of 20 seeds of each sweep, and the checks of their coverage");
+    for (start, what) in SLOW {
+        let slow: Vec<_> = names.clone().filter(|name| name.starts_with(start) && *name != ONE_CLUSTER).collect();
+        tests.args(slow.iter().flat_map(|name| ["--skip", name]));
+        left_out += &format!("\nleft out: {} {what}", slow.len());
+    }
+    // `place::run` would print the name of each test that is left out.
+    let passed = tests.status()?.success();
+    let own = place::run(&mut cargo_test(&["-p", "xtask", "--", "--quiet"]));
+    println!("{left_out}");
+    ensure!(passed, "some tests failed; `QUORUMSCOPE_QUICK=1 cargo test --profile dev NAME` repeats one");
+    own
+}
+
 fn clippy() -> Result<()> {
-    place::run(place::cargo(&["clippy", "--locked", "--all-targets"]).args(LINTED).args(["--", "-D", "warnings"]))
+    place::run(&mut place::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -97,7 +145,7 @@ fn clippy_wasm() -> Result<()> {
 }
 
 fn docs() -> Result<()> {
-    place::run(place::cargo(&["doc", "--locked", "--no-deps"]).args(LINTED).env("RUSTDOCFLAGS", "-D warnings"))
+    place::run(place::cargo(&["doc", "--locked", "--no-deps", "--workspace"]).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 fn page_in_budget() -> Result<()> {
@@ -116,9 +164,11 @@ fn build_tests() -> Result<()> {
 fn tests() -> Result<()> {
     build_missing()?;
     let mut command = place::cargo(&["test", "--locked", "--no-fail-fast"]);
+    command.env_remove("QUORUMSCOPE_QUICK");
     place::run(command.env("QUORUMSCOPE_BIN", place::binary()).env("QUORUMSCOPE_PAGE", place::dist()))?;
     // With this program's own features, so that its dependencies are built already.
-    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", "wasm-pack"]))
+    let features = if cfg!(feature = "wasm-pack") { "wasm-pack" } else { "" };
+    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
 }
 
 fn site_works() -> Result<()> {

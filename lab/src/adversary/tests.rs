@@ -1,4 +1,4 @@
-//! What liars can do, and what they cannot.
+//! Tests of the tricks and of their limits.
 
 use quorumscope_core::crypto::{Claim, Domain, Family, Identity, Statement};
 use quorumscope_core::quorum::Byzantine;
@@ -13,6 +13,7 @@ use crate::keys::{Keys, Scheme};
 use crate::scenario::profile::{Liars, Plan as Faults, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
+use crate::sweep;
 use crate::view::View;
 
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
@@ -26,7 +27,7 @@ fn drawn(protocol: ProtocolName, liars: Liars, seed: u64) -> Scenario {
 fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
-        for seed in 0..60 {
+        for seed in sweep::seeds(0..60) {
             let outcome = explore(&drawn(protocol, Liars::UpToFaulty, seed)).expect("it can run");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
@@ -35,8 +36,8 @@ fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
             let name = format!("lies: {}", trick.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
-        // What few draws lead to, is looked for by itself.
-        for trick in Trick::of(protocol).filter(|trick| !is_done(*trick, &coverage)) {
+        // A trick that the mixed runs missed gets runs of its own.
+        for trick in Trick::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
             let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("it can run");
@@ -61,7 +62,7 @@ fn with_one_liar_more_that_is_a_twin_honest_nodes_do_not_agree() {
 #[test]
 fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_what_is() {
     for protocol in PROTOCOLS {
-        for seed in 0..4 {
+        for seed in sweep::seeds(0..4) {
             let scenario = drawn(protocol, Liars::UpToFaulty, seed);
             let unrecorded = explore(&scenario).expect("it can run").digest;
             let mut run = Run::new(&scenario).expect("it can run");
@@ -85,7 +86,7 @@ fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_w
     }
 }
 
-/// A signature of an honest node cannot be made by whoever lacks its key.
+/// A liar cannot sign for an honest node, because it lacks the key.
 #[test]
 fn what_a_liar_signs_for_another_does_not_hold() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
@@ -151,7 +152,7 @@ fn a_trick_that_nobody_knows_is_an_error_that_names_the_nearest() {
     }
 }
 
-/// The sides of a twin in one run, before and after they are changed: whom the second copy's messages reach.
+/// A second step with the same twin changes its sides and does not create a new liar.
 #[test]
 fn twins_that_are_named_once_more_change_sides_and_live_on() {
     let text = r#"
