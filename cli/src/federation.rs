@@ -17,12 +17,12 @@ use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::rules::{Rule, Rules};
-use quorumscope_federation::scenario::{self, Player, Scenario};
 use quorumscope_federation::shard;
-use quorumscope_federation::sim::measure::detector::{self, Method};
-use quorumscope_federation::sim::measure::{scheduler, topology};
-use quorumscope_federation::sim::{self, Coverage, Options, Report, Script, draw, named};
 use quorumscope_federation::topology::Topology;
+use quorumscope_federation_lab::agents::measure::detector::{self, Method};
+use quorumscope_federation_lab::agents::measure::{scheduler, topology};
+use quorumscope_federation_lab::agents::{self, Coverage, Options, Report, Script, draw, named};
+use quorumscope_federation_lab::scenario::{self, Player, Scenario};
 
 use crate::failure::Failure;
 use crate::number::whole;
@@ -165,16 +165,16 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
             Failure::input(format!(
                 "there is no script \"{name}\": name a rule, or one of {}, {}",
                 named::EXAMPLES.join(", "),
-                shard::sim::EXAMPLE
+                quorumscope_federation_lab::shards::EXAMPLE
             ))
         })?,
     };
     script.seed = run.seed.unwrap_or(script.seed);
     if run.shrink {
-        script = sim::shrink(script, &options(&run.without));
+        script = agents::shrink(script, &options(&run.without));
     }
     let report =
-        sim::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
+        agents::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
     print(&time_line(&report))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
@@ -243,7 +243,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         if explore.shards {
             return shards::explore(explore, seed);
         }
-        let report = sim::run(&drawn(seed, case, explore.regions), &options);
+        let report = agents::run(&drawn(seed, case, explore.regions), &options);
         (report.coverage.counters(), report.violation.map(|violation| violation.to_string()))
     };
     // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.

@@ -137,7 +137,7 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-figure",
         "quorumscope-wasm",
         "quorumscope-web",
-        "quorumscope-map",
+        "quorumscope-federation-lab",
     ];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
     command.args(crates.iter().flat_map(|name| ["-p", name])).args(["--", "-D", "warnings"]);

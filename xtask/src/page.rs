@@ -45,7 +45,14 @@ pub fn compile(build: Build) -> Result<PathBuf> {
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    place::run(command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure", "-p", "quorumscope-map"]))?;
+    place::run(command.args([
+        "-p",
+        "quorumscope-web",
+        "-p",
+        "quorumscope-figure",
+        "-p",
+        "quorumscope-federation-lab",
+    ]))?;
     Ok(place::target().join(wasm).join(folder))
 }
 

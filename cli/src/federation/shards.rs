@@ -4,8 +4,9 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use quorumscope_federation::rules::{NotARule, Rule};
-use quorumscope_federation::scenario::ShardScenario;
-use quorumscope_federation::shard::{self, sim};
+use quorumscope_federation::shard;
+use quorumscope_federation_lab::scenario::ShardScenario;
+use quorumscope_federation_lab::shards;
 
 use super::{Explore, Run};
 use crate::failure::Failure;
@@ -45,10 +46,10 @@ impl FromStr for Switch {
 }
 
 /// The script that `run` names, if it is one with shards.
-pub fn script(run: &Run) -> Option<sim::Script> {
+pub fn script(run: &Run) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
-    let script = run.script.as_deref().map_or_else(|| run.shards.then(|| sim::heavy(seed)), sim::named)?;
-    Some(without(sim::Script { seed, ..script }, &run.without))
+    let script = run.script.as_deref().map_or_else(|| run.shards.then(|| shards::heavy(seed)), shards::named)?;
+    Some(without(shards::Script { seed, ..script }, &run.without))
 }
 
 pub fn tell_file(ShardScenario { mut script, without, .. }: ShardScenario, run: &Run) -> Result<ExitCode, Failure> {
@@ -57,9 +58,9 @@ pub fn tell_file(ShardScenario { mut script, without, .. }: ShardScenario, run: 
     tell(script, false)
 }
 
-pub fn tell(script: sim::Script, shrink: bool) -> Result<ExitCode, Failure> {
-    let report = sim::run(&if shrink { sim::shrink(script) } else { script });
-    let sim::Coverage { answers, writes, .. } = report.coverage;
+pub fn tell(script: shards::Script, shrink: bool) -> Result<ExitCode, Failure> {
+    let report = shards::run(&if shrink { shards::shrink(script) } else { script });
+    let shards::Coverage { answers, writes, .. } = report.coverage;
     let last = verdict(&report).map_or_else(
         || format!("all invariants hold: {answers} answers, {writes} writes"),
         |violation| format!("FAILED: {violation}"),
@@ -71,15 +72,15 @@ pub fn tell(script: sim::Script, shrink: bool) -> Result<ExitCode, Failure> {
 
 /// One run of a sweep: its counters, and what failed.
 pub fn explore(explore: &Explore, seed: u64) -> (Vec<(String, u64)>, Option<String>) {
-    let report = sim::run(&without(sim::heavy(seed), &explore.without));
+    let report = shards::run(&without(shards::heavy(seed), &explore.without));
     (report.coverage.counters(), verdict(&report))
 }
 
-fn without(mut script: sim::Script, rules: &[Switch]) -> sim::Script {
+fn without(mut script: shards::Script, rules: &[Switch]) -> shards::Script {
     script.settings.off = rules.iter().filter_map(Switch::of_shards).collect();
     script
 }
 
-fn verdict(report: &sim::Report) -> Option<String> {
+fn verdict(report: &shards::Report) -> Option<String> {
     report.violation.as_ref().map(|(invariant, detail)| format!("this does not hold: {invariant} ({detail})"))
 }

@@ -11,8 +11,8 @@
 //! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
 //! 3. The state machines: [`cluster`] and [`data`].
 //! 4. [`node`]: a host, a failure detector, and the leader's work.
-//! 5. [`sim`]: the simulation, its checker, and measurements.
-//! 6. [`scenario`]: simulated runs as files.
+//!
+//! The crate `quorumscope-federation-lab` simulates and checks all of this.
 
 // Tests may; other code says with `expect` why the value is there.
 #![warn(clippy::unwrap_used)]
@@ -24,15 +24,8 @@ pub mod detector;
 pub mod join;
 pub mod node;
 pub mod rules;
-pub mod scenario;
 pub mod scheduler;
 pub mod shard;
-pub mod sim;
+mod tell;
 pub mod topology;
 pub mod types;
-
-#[cfg(test)]
-mod golden;
-#[cfg(test)]
-#[path = "../../../tests/sweep.rs"]
-mod sweep;

@@ -187,12 +187,12 @@ pub struct Profile {
 }
 
 /// The node that sent a command. The voter that took the command has put it into the entry's client number.
-pub(crate) fn sender(client: ClientId) -> NodeId {
+pub fn sender(client: ClientId) -> NodeId {
     NodeId((client.0 >> 20) as u32)
 }
 
 /// A digest that is the same natively and in wasm. It is not cryptographic.
-pub(crate) fn digest(value: &impl Hash) -> Digest {
+pub fn digest(value: &impl Hash) -> Digest {
     let mut chain = Chain::new();
     value.hash(&mut chain);
     Digest(chain.finish())

@@ -4,8 +4,9 @@
 
 use quorumscope_core::types::{Digest, Time};
 use quorumscope_federation::rules::{Rule, Rules};
-use quorumscope_federation::shard::{self, sim as shards};
-use quorumscope_federation::sim::{self as agents, Options, draw, named};
+use quorumscope_federation::shard;
+use quorumscope_federation_lab::agents::{self, Options, draw, named};
+use quorumscope_federation_lab::shards;
 use wasm_bindgen_test::wasm_bindgen_test;
 
 const GOLDEN_AGENTS: &str = concat!(

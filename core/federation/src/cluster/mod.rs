@@ -335,7 +335,7 @@ pub struct ClusterGroup {
     /// The number of groups that the voters run.
     groups: u8,
     /// The latest version that this replica's program knows. It counts only without the rule `scheduler-version`.
-    pub(crate) program: Version,
+    pub program: Version,
     state: Cluster,
     /// It always equals [`Cluster::board`], which takes a look at all agents.
     board: Board,

@@ -81,7 +81,8 @@ impl Voters {
         others.filter(|voter| is_up(*voter)).count() > all / 2
     }
 
-    pub(crate) fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
+    /// The nodes whose vote is one of these.
+    pub fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
         self.votes.iter().filter(|(_, vote)| votes.contains(vote)).map(|(node, _)| *node).collect()
     }
 }

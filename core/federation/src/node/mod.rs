@@ -82,7 +82,7 @@ enum Standing {
 pub struct Node {
     config: Config,
     /// The latest version of the scheduler that its program knows. Only a simulation runs older programs.
-    pub(crate) program: Version,
+    pub program: Version,
     life: Life,
     standing: Standing,
     lease_end: Mono,

@@ -16,7 +16,8 @@ use crate::types::{decode, digest, encode};
 #[derive(Clone, Debug)]
 pub struct Group {
     settings: Settings,
-    pub(super) store: Store,
+    /// Its keys and sessions.
+    pub store: Store,
     map: Option<Map>,
 }
 

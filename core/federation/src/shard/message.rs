@@ -79,14 +79,16 @@ pub enum Cursor {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     pub(super) from: Cursor,
-    pub(super) keys: Vec<((Slot, String), Value)>,
-    pub(super) sessions: Vec<(Session, Receipt)>,
+    /// Each key with its slot and its value.
+    pub keys: Vec<((Slot, String), Value)>,
+    /// Each session with its latest write.
+    pub sessions: Vec<(Session, Receipt)>,
     /// The source has forgotten the sessions up to this one.
     pub(super) forgotten: Session,
     /// The source's latest revision.
     pub(super) revision: u64,
     /// `None` in the last chunk.
-    pub(super) next: Option<Cursor>,
+    pub next: Option<Cursor>,
 }
 
 /// An entry of a group's log.

@@ -10,14 +10,13 @@
 //! Left out: commands over several keys, merging ranges, and adding groups. A split starts no group: it cuts a range in
 //! the map, and either part can then move.
 //!
-//! Read `message` first, then `store`, `map` and `mover`. [`sim`] simulates and checks them.
+//! Read `message` first, then `store`, `map` and `mover`.
 
 mod group;
 mod map;
 mod message;
 mod mover;
 mod sessions;
-pub mod sim;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -33,6 +32,7 @@ pub use map::{MAX_RANGES, Map, Move, Refusal};
 pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write, Written};
 pub use mover::{Mover, Stage};
 pub use sessions::Session;
+pub use store::Store;
 
 use crate::rules::{RuleKind, rules};
 

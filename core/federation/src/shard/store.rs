@@ -34,13 +34,15 @@ enum Part {
     Decided(Verdict),
 }
 
+/// The keys and sessions of one group.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
-pub(super) struct Store {
+pub struct Store {
     /// Sorted. The group serves the slots from the first to the second, from the third to the fourth, and so on.
     edges: Vec<Slot>,
     /// The keys that it serves, and those of a range that is frozen or arriving.
     pub keys: BTreeMap<Place, Value>,
     bytes: u64,
+    /// The revision of its latest write.
     pub revision: u64,
     sessions: Sessions,
     latest: MoveId,
@@ -48,16 +50,18 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
+    pub(super) fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
         let mut store = Self::default();
         ranges.into_iter().for_each(|range| store.toggle(range));
         store
     }
 
+    /// Whether the group serves this slot.
     pub fn serves(&self, slot: Slot) -> bool {
         self.edges.partition_point(|edge| *edge <= slot) % 2 == 1
     }
 
+    /// The ranges that it serves.
     pub fn served(&self) -> impl Iterator<Item = Range> {
         self.edges.as_chunks().0.iter().map(|&[start, end]| Range { start, end })
     }
@@ -67,17 +71,18 @@ impl Store {
         (self.frozen(self.latest), if let Part::Receiving(range, _) = self.part { Some(range) } else { None })
     }
 
-    pub fn usage(&self) -> Usage {
+    pub(super) fn usage(&self) -> Usage {
         Usage { keys: self.keys.len() as u64, bytes: self.bytes }
     }
 
+    /// The value of a key, or [`Answer::NotHere`].
     pub fn get(&self, key: String) -> Answer {
         let slot = Slot::of(&key);
         if self.serves(slot) { Answer::Value(self.keys.get(&(slot, key)).cloned()) } else { Answer::NotHere }
     }
 
     /// The sender's map may be old, and a `Freeze` may precede the write in the log. So the check is here.
-    pub fn write(&mut self, Write { key, value, request }: Write, settings: &Settings) -> Answer {
+    pub(super) fn write(&mut self, Write { key, value, request }: Write, settings: &Settings) -> Answer {
         let place = (Slot::of(&key), key);
         if !self.serves(place.0) && !settings.off.has(Rule::CheckAtApply) {
             return Answer::NotHere;
@@ -104,7 +109,7 @@ impl Store {
         Answer::Written(written)
     }
 
-    pub fn freeze(&mut self, id: MoveId, range: Range) -> Answer {
+    pub(super) fn freeze(&mut self, id: MoveId, range: Range) -> Answer {
         if id > self.latest {
             (self.latest, self.part) = (id, Part::Frozen(range));
             self.toggle(range);
@@ -113,7 +118,7 @@ impl Store {
     }
 
     /// The keys do not change while they are frozen. The sessions do, but any later receipt will do for the target.
-    pub fn export(&self, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
+    pub(super) fn export(&self, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
         let Some(range) = self.frozen(id) else { return Answer::Over };
         let (forgotten, revision) = (self.sessions.forgotten, self.revision);
         let mut chunk = Chunk { from, keys: Vec::new(), sessions: Vec::new(), forgotten, revision, next: None };
@@ -122,7 +127,7 @@ impl Store {
     }
 
     /// A move may be refused before its `Freeze` arrives. Its number then shuts that `Freeze` out.
-    pub fn release(&mut self, id: MoveId, verdict: Verdict) -> Answer {
+    pub(super) fn release(&mut self, id: MoveId, verdict: Verdict) -> Answer {
         match (self.frozen(id), verdict) {
             (Some(range), Verdict::Installed) => self.delete(range),
             (Some(range), Verdict::Refused) => self.toggle(range),
@@ -134,14 +139,14 @@ impl Store {
         Answer::Released
     }
 
-    pub fn expect(&mut self, id: MoveId, range: Range) -> Answer {
+    pub(super) fn expect(&mut self, id: MoveId, range: Range) -> Answer {
         if id > self.latest {
             (self.latest, self.part) = (id, Part::Receiving(range, Cursor::Key(range.start, String::new())));
         }
         self.progress(id)
     }
 
-    pub fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> Answer {
+    pub(super) fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> Answer {
         let range = match &self.part {
             Part::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
             Part::Receiving(..) | Part::Decided(_) | Part::Frozen(_) | Part::Released => return self.progress(id),
@@ -166,7 +171,7 @@ impl Store {
         self.progress(id)
     }
 
-    pub fn refuse(&mut self, id: MoveId) -> Answer {
+    pub(super) fn refuse(&mut self, id: MoveId) -> Answer {
         if id > self.latest {
             (self.latest, self.part) = (id, Part::Decided(Verdict::Refused));
         } else if let (true, Part::Receiving(range, _)) = (id == self.latest, &self.part) {

@@ -1,15 +1,15 @@
 //! How does JavaScript use a map?
 //!
-//! This file only converts values; [`quorumscope_map::Run`] documents the methods. Structures leave as JSON.
+//! This file only converts values; [`quorumscope_federation_lab::map::Run`] documents the methods. Structures leave as JSON.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_federation::agent::{Change, Fault, Ran, Runtime, State};
-use quorumscope_federation::scenario::{MAX_BYTES, ShardScenario};
 use quorumscope_federation::shard;
-use quorumscope_map::shards::Shards;
-use quorumscope_map::{Map, examples};
+use quorumscope_federation_lab::map::shards::Shards;
+use quorumscope_federation_lab::map::{Map, examples};
+use quorumscope_federation_lab::scenario::{MAX_BYTES, ShardScenario};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
@@ -80,7 +80,7 @@ enum Kind {
 pub struct Run(Kind, String);
 
 impl Run {
-    fn any(kind: &mut Kind) -> &mut dyn quorumscope_map::Run {
+    fn any(kind: &mut Kind) -> &mut dyn quorumscope_federation_lab::map::Run {
         match kind {
             Kind::Agents(map) => &mut **map,
             Kind::Shards(shards) => &mut **shards,
@@ -117,7 +117,7 @@ impl Run {
         Ok(self.1.clone())
     }
 
-    /// A [`quorumscope_map::scene::Setup`].
+    /// A [`quorumscope_federation_lab::map::scene::Setup`].
     pub fn setup(&self) -> String {
         json(&match &self.0 {
             Kind::Agents(map) => map.setup(),
@@ -125,7 +125,7 @@ impl Run {
         })
     }
 
-    /// A [`quorumscope_map::scene::Frame`], or a [`quorumscope_map::shards::Frame`].
+    /// A [`quorumscope_federation_lab::map::scene::Frame`], or a [`quorumscope_federation_lab::map::shards::Frame`].
     pub fn frame(&mut self) -> String {
         match &mut self.0 {
             Kind::Agents(map) => json(&map.frame()),
@@ -133,7 +133,7 @@ impl Run {
         }
     }
 
-    /// A [`quorumscope_map::history::Why`], or `null`.
+    /// A [`quorumscope_federation_lab::map::history::Why`], or `null`.
     pub fn why(&self, agent: u32) -> String {
         json(&if let Kind::Agents(map) = &self.0 { map.why(agent) } else { None })
     }

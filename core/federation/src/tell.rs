@@ -1,0 +1,132 @@
+//! How do verdicts, decisions and events read as sentences?
+
+use core::fmt::{self, Display, Formatter};
+
+use crate::cluster::{AbortCause, Choice, Chore, Decision, Fact, Role, Vote};
+use crate::detector::{Cause, Verdict};
+use crate::join::Departure;
+use crate::node::{Event, Step};
+use crate::scheduler::Explanation;
+
+impl Display for Verdict {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Self { node, by, .. } = self;
+        match self.cause {
+            Cause::Silent { phi, silence, helpers } => {
+                let ms = silence.0 / 1_000;
+                write!(f, "{by} has not heard {node} for {ms} ms ({phi}), directly or through {helpers} others")
+            }
+            Cause::NoLease => write!(f, "{node} answers {by}, but has had no lease for twice a lease's length"),
+            Cause::RegionSilent => write!(f, "{node} has had no answer from its region for twice a lease's length"),
+        }
+    }
+}
+
+impl Display for Decision {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Joined(node) => write!(f, "{node} has joined"),
+            Self::Up(node, _) => write!(f, "{node} is up, with empty memory"),
+            Self::Suspected(verdict) => write!(f, "{} is suspect: {verdict}", verdict.node),
+            Self::Quarantined(node) => write!(f, "{node} is in quarantine"),
+            Self::Refuted(node) => write!(f, "{node} has refuted the suspicion"),
+            Self::Confirmed(node) => write!(f, "{node} is down: the leader has waited out its lease"),
+            Self::Placed { agent, node, role, epoch, choice } => {
+                match role {
+                    Role::Holder => write!(f, "{agent} goes to {node} in {epoch}"),
+                    Role::Standby => write!(f, "{agent} gets a standby on {node}"),
+                    Role::Target => write!(f, "{agent} begins to move to {node}"),
+                    Role::Leaving => write!(f, "{agent} leaves {node}"),
+                }?;
+                match choice {
+                    Choice::Scheduled(explanation) => explanation.iter().try_for_each(|explanation| explanation.fmt(f)),
+                    Choice::Named => f.write_str(", as the operator asked"),
+                    Choice::Promoted(Role::Target) => f.write_str(": it was moving there"),
+                    Choice::Promoted(_) => f.write_str(": its standby is there"),
+                }
+            }
+            Self::Pending(agent, explanation) => {
+                write!(f, "{agent} is pending: no node fits")?;
+                explanation.iter().try_for_each(|explanation| explanation.fmt(f))
+            }
+            Self::Reported(node, agent, Fact::Quiesced(_)) => write!(f, "{node} has stopped serving {agent}"),
+            Self::Reported(node, agent, Fact::Serialized(_)) => write!(f, "{node} has a checkpoint of {agent}"),
+            Self::Reported(node, agent, Fact::Ready(_)) => write!(f, "{node} is ready for {agent}"),
+            Self::Reported(node, agent, Fact::Cleaned(_)) => write!(f, "{node} has deleted its copy of {agent}"),
+            Self::Resumed(node, agent, epoch) => write!(f, "{agent} has moved to {node} in {epoch}"),
+            Self::Aborted(agent, epoch, cause) => {
+                let why = match cause {
+                    AbortCause::TargetLost => "the target is lost",
+                    AbortCause::Deadline => "the move took too long",
+                    AbortCause::Operator => "the operator asked",
+                };
+                write!(f, "{agent} stays, in {epoch}: {why}")
+            }
+            Self::Ended(agent) => write!(f, "{agent} has ended"),
+            Self::Done(chore) => write!(f, "the data group knows that {chore}"),
+            Self::Departed(node, Departure::Leaving) => write!(f, "{node} is leaving: its agents move away"),
+            Self::Departed(node, Departure::Left) => write!(f, "{node} has left"),
+            Self::Vote(node, Vote::Gaining) => write!(f, "{node} is getting a vote"),
+            Self::Vote(node, Vote::Held) => write!(f, "{node} votes in all groups"),
+            Self::Vote(node, Vote::Losing) => write!(f, "{node} is losing its vote"),
+            Self::Vote(node, Vote::Lost) => write!(f, "{node} votes in no group"),
+            Self::Upgraded(version) => write!(f, "the scheduler runs in {version}: all voters know it"),
+            Self::Rebalanced(agent, gain) => write!(f, "{agent} moves by choice: another node scores {gain} more"),
+            Self::Adopted(agent, epoch) => write!(f, "the region runs {agent}, in the global {epoch}"),
+            Self::Released(agent) => write!(f, "the region gives up {agent}"),
+            Self::Resigned(node) => write!(f, "{node} is down: it cannot reach the data group"),
+        }
+    }
+}
+
+impl Display for Chore {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ban(node) => write!(f, "{node} is in quarantine"),
+            Self::Drop(agent) => write!(f, "{agent} has ended"),
+        }
+    }
+}
+
+impl Display for Explanation {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        for (node, score) in &self.ranked {
+            let (total, data, zone, affinity, load) =
+                (score.total(), score.data, score.zone, score.affinity, score.load);
+            write!(f, "\n{node} scores {total}: data {data}, zone {zone}, affinity {affinity}, load {load}")?;
+            if score.copies_in_zone > 0 {
+                write!(f, "; copies in its zone: {}", score.copies_in_zone)?;
+            }
+        }
+        let filtered: Vec<String> = self.filtered.iter().map(|(node, reason)| format!("{node} {reason}")).collect();
+        if filtered.is_empty() { Ok(()) } else { write!(f, "\n{}", filtered.join("; ")) }
+    }
+}
+
+impl Display for Event {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Judged(verdict) => write!(f, "reaches a verdict: {verdict}"),
+            Self::Heard(verdict) => write!(f, "hears the verdict of {} on {}", verdict.by, verdict.node),
+            Self::FoundDead => f.write_str("learns that it is down, and drops its copies"),
+            Self::Stranded => f.write_str("drops its copies: the data group answers only other nodes"),
+            Self::Refused(refusal) => write!(f, "is refused: {refusal}"),
+            Self::Began(agent, step) => write!(f, "begins step {} for {agent}: {step}", *step as u8 + 1),
+            Self::Serving(agent, epoch, seq) => write!(f, "serves {agent} in {epoch}, after {seq}"),
+            Self::Fenced(agent, epoch) => write!(f, "is fenced: the data group refuses {epoch} of {agent}"),
+        }
+    }
+}
+
+impl Display for Step {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Quiesce => "quiesce",
+            Self::Serialize => "serialize",
+            Self::Transfer => "transfer",
+            Self::Resume => "resume",
+            Self::Reroute => "re-route",
+            Self::CleanUp => "clean up",
+        })
+    }
+}

@@ -1,0 +1,435 @@
+//! Does a run keep the invariants?
+//!
+//! The checker sees applied entries, the replies of hosts, and the requests of clients. It reads no events. It runs
+//! every accepted record again on a state of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
+use quorumscope_federation::agent::{Answer, Fault, Runtime, State};
+use quorumscope_federation::cluster::{Agent, Cluster, Health, Role};
+use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
+use quorumscope_federation::node::{Group, Node, Reply, Request};
+use quorumscope_federation::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
+
+use super::effects::Mailboxes;
+use super::restraint::Restraint;
+
+/// The program of a simulated agent that sends no effects.
+pub(super) const PROGRAM: &str = "counter";
+
+/// What every run must keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Invariant {
+    /// No agent runs twice under one epoch.
+    #[error("an epoch belongs to one life of one node, and epochs only rise")]
+    OneOwner,
+    /// An agent has one history.
+    #[error("each record continues the state before it, and its epoch never falls")]
+    OneChain,
+    /// No request is done twice.
+    #[error("a request runs at most once")]
+    AtMostOnce,
+    /// No answer is taken back.
+    #[error("the answer to a write is that of an accepted record")]
+    AnswerIsRecorded,
+    /// Only this safety invariant needs the bound on clock drift.
+    #[error("no host answers a read as fresh after another has got a later epoch")]
+    OneReader,
+    /// Clients see one agent.
+    #[error("the history of each agent is linearizable")]
+    Linearizable,
+    /// No placement goes beyond capacity.
+    #[error("each copy has a reservation, and reservations fit their node")]
+    Capacity,
+    /// A zone's failure leaves a copy.
+    #[error("copies share a zone only if no other zone fits")]
+    Zones,
+    /// No record is lost.
+    #[error("a load gives all accepted records")]
+    Loadable,
+    /// Each replica computes the same schedule.
+    #[error("replicas that have applied the same entries have the same state")]
+    Agreement,
+    /// No node joins by a stolen token.
+    #[error("each member is a founder or was invited")]
+    Invited,
+    /// No agent is lost.
+    #[error("no agent waits for a node while one fits")]
+    Placed,
+    /// The cluster recovers.
+    #[error("after the faults clients are answered, effects arrive, moves end, and the log knows which nodes live")]
+    Progress,
+    /// The script's promise.
+    #[error("a node that lives is left in peace")]
+    Steady,
+    /// The core's own checks.
+    #[error("no Raft node stops itself")]
+    RaftRuns,
+    /// An ended agent takes no room.
+    #[error("the data group keeps nothing of an agent that the cluster has forgotten")]
+    Dropped,
+    /// A node in quarantine changes no history.
+    #[error("the data group takes no command of a node that it knows to be in quarantine")]
+    Banned,
+    /// A zone that flaps draws no agents in.
+    #[error("moves by choice keep their limits")]
+    Restraint,
+    /// No leader takes back a change of the voters.
+    #[error("outside a change of the voters, each group has the voters that the log has decided")]
+    Voters,
+    /// A voter keeps its promises.
+    #[error("a node that has lost its disk takes no part in a group")]
+    LostDisk,
+    /// No effect leaves before its record is accepted.
+    #[error("each effect is that of an accepted record")]
+    EffectIsRecorded,
+    /// No effect is lost or done twice.
+    #[error("each effect waits until it has run, and runs once and in order")]
+    EffectRunsOnce,
+    /// Memory stays bounded.
+    #[error("a mailbox refuses effects only when it is full, and keeps its limit")]
+    MailboxFits,
+}
+
+/// One agent's accepted records.
+#[derive(Debug, Default)]
+struct Model {
+    /// Each record, with the state after it.
+    records: Vec<(Record, State)>,
+    epoch: Epoch,
+    done: BTreeSet<(ClientId, RequestNumber)>,
+    /// The latest record that a client has seen.
+    seen: Seq,
+    dropped: bool,
+    /// The agent's name and program, since its first command.
+    spec: Option<(String, String)>,
+}
+
+impl Model {
+    fn at(&self, seq: Seq) -> Option<&(Record, State)> {
+        self.records.get(usize::try_from(seq.0.checked_sub(1)?).ok()?)
+    }
+
+    fn state(&self, seq: Seq) -> Option<State> {
+        if seq == Seq(0) { Some(State::default()) } else { self.at(seq).map(|(_, state)| state.clone()) }
+    }
+
+    fn program(&self) -> &str {
+        self.spec.as_ref().map_or(PROGRAM, |(_, program)| program)
+    }
+
+    fn last(&self) -> Seq {
+        Seq(self.records.len() as u64)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Checker {
+    runtime: Arc<dyn Runtime>,
+    /// The latest state that any replica has reached.
+    pub cluster: Cluster,
+    pub invited: BTreeSet<NodeId>,
+    /// The members that each group has last committed.
+    pub members: [Option<Membership>; 2],
+    pub mailboxes: Mailboxes,
+    /// The first violation.
+    pub broken: Option<(Invariant, String)>,
+    /// For each group, the digest after each entry.
+    digests: [Vec<Digest>; 2],
+    owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
+    models: BTreeMap<AgentId, Model>,
+    banned: BTreeSet<NodeId>,
+    restraint: Restraint,
+    /// Each request, with the latest record that any client had seen when it began.
+    requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
+}
+
+impl Checker {
+    pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>) -> Self {
+        let invited = cluster.roster.members().keys().copied().collect();
+        let (owners, models, banned, restraint, requests) = Default::default();
+        Self {
+            runtime,
+            cluster,
+            invited,
+            members: [None, None],
+            mailboxes: Mailboxes::default(),
+            broken: None,
+            digests: Default::default(),
+            owners,
+            models,
+            banned,
+            restraint,
+            requests,
+        }
+    }
+
+    pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
+        if !holds && self.broken.is_none() {
+            self.broken = Some((invariant, detail()));
+        }
+    }
+
+    pub fn check(&mut self, checked: Result<(), (Invariant, String)>) {
+        self.broken = self.broken.take().or(checked.err());
+    }
+
+    /// The number of accepted records.
+    pub fn records(&self) -> u64 {
+        self.models.values().map(|model| model.last().0).sum()
+    }
+
+    /// An agent's last accepted record, and the state after it.
+    pub fn latest(&self, agent: AgentId) -> Option<(Seq, State)> {
+        self.models.get(&agent)?.records.last().map(|(record, state)| (record.seq, state.clone()))
+    }
+
+    /// A digest of both groups' states after each of their entries.
+    pub fn digest(&self) -> Digest {
+        digest(&self.digests)
+    }
+
+    /// A replica of the cluster group has applied an entry. Returns whether it is the first to do so.
+    pub fn cluster_applied(&mut self, cluster: &Cluster) -> bool {
+        if !self.is_first(Group::Cluster, cluster.index, digest(cluster)) {
+            return false;
+        }
+        let before = core::mem::replace(&mut self.cluster, cluster.clone());
+        let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
+        self.require(stranger.is_none(), Invariant::Invited, || format!("{} has joined", stranger.unwrap_or_default()));
+        for id in before.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
+            let dropped = self.models.get(id).is_some_and(|model| model.dropped);
+            self.require(dropped, Invariant::Dropped, || format!("{id} is forgotten before its drop"));
+        }
+        let rush = self.restraint.applied(&before, cluster);
+        self.require(rush.is_none(), Invariant::Restraint, || rush.unwrap_or_default());
+        let free = self.check_capacity(cluster);
+        for (id, agent) in &cluster.agents {
+            let earlier = before.agents.get(id);
+            self.require(earlier.is_none_or(|earlier| earlier.epoch <= agent.epoch), Invariant::OneOwner, || {
+                format!("the epoch of {id} fell")
+            });
+            if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
+                // A region outlives the processes of its gateway.
+                self.owns((*node, if cluster.is_global() { Life::default() } else { member.life }), *id, agent.epoch);
+            }
+            self.check_placement(cluster, &free, (*id, agent), earlier);
+        }
+        true
+    }
+
+    /// A log has given an epoch to a process.
+    pub fn owns(&mut self, owner: (NodeId, Life), agent: AgentId, epoch: Epoch) {
+        let first = *self.owners.entry((agent, epoch)).or_insert(owner);
+        self.require(first == owner, Invariant::OneOwner, || {
+            format!("{epoch} of {agent} passed to a new process of {}", owner.0)
+        });
+    }
+
+    /// A replica of the data group has applied an entry.
+    pub fn data_applied(&mut self, entry: &Entry, applied: Option<&Applied>, group: &DataGroup) {
+        let (node, digest) = (sender(entry.client), group.digest());
+        let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
+        if !self.is_first(Group::Data, entry.index, digest) {
+            return;
+        }
+        self.check_members(Group::Data, entry);
+        if entry.kind != EntryKind::Command {
+            return;
+        }
+        if self.banned.contains(&node) {
+            return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
+        }
+        let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
+        let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
+        self.require(
+            owns || !matches!(operation, Operation::Acquire(_) | Operation::Resume(..)),
+            Invariant::OneOwner,
+            || format!("{node} acquires {epoch} of {agent}, which the log has not given to it"),
+        );
+        let model = self.models.entry(agent).or_default();
+        if model.spec.is_none() {
+            model.spec = self.cluster.agents.get(&agent).map(|it| (it.spec.name.clone(), it.spec.program.clone()));
+        }
+        let mut state = model.state(model.last()).unwrap_or_default();
+        match operation {
+            Operation::Ban(node) => self.banned.extend([node]),
+            Operation::Acknowledge(name, number) => self.mailboxes.acknowledged(&name, number),
+            _ if model.dropped || operation == Operation::Drop => {
+                model.dropped = true;
+                let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
+                self.require(ended, Invariant::Loadable, || format!("{agent} is dropped, and has not ended"));
+                self.require(!group.holds(agent), Invariant::Dropped, || format!("{agent} has a history again"));
+            }
+            Operation::Append(_) if group.seq(agent) == model.last() => {}
+            Operation::Append(mut record) => {
+                let (seq, client, number) = (record.seq, record.client, record.number);
+                let expected = state.run(&*self.runtime, model.program(), &record.request);
+                let continues = (seq, record.before) == (model.last().next(), state.digest()) && epoch >= model.epoch;
+                let chained = continues
+                    && (&record.answer, &record.change, &record.effects)
+                        == (&expected.answer, &expected.change, &expected.effects);
+                let first = client == MAILBOX || model.done.insert((client, number));
+                let outcome = applied.and_then(|applied| decode(&applied.result));
+                let refused = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
+                let name = model.spec.as_ref().map_or("", |(name, _)| name);
+                let sent = self.mailboxes.accepted((name, agent, epoch), &mut record, refused, group.mail());
+                state.apply(&record.change);
+                model.epoch = epoch;
+                model.records.push((record, state));
+                self.require(first, Invariant::AtMostOnce, || {
+                    format!("request {number} of {client} ran again as {seq} of {agent}")
+                });
+                self.require(chained, Invariant::OneChain, || {
+                    format!("{seq} of {agent} in {epoch} does not continue the history")
+                });
+                self.check(sent);
+            }
+            Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
+                let mut rebuilt = Memory::default();
+                while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
+                self.require(rebuilt.state == state, Invariant::Loadable, || {
+                    format!("a load of {agent} gives another state")
+                });
+            }
+        }
+        self.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
+    }
+
+    /// A node has made a step.
+    pub fn stepped(&mut self, id: NodeId, node: &Node) {
+        for agent in node.copies() {
+            let counts = self
+                .cluster
+                .members
+                .get(&id)
+                .is_some_and(|member| member.life == node.life() && member.health != Health::Down);
+            let reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy(id).is_some());
+            self.require(reserved || !counts, Invariant::Capacity, || {
+                format!("{id} has a copy of {agent} without a reservation")
+            });
+        }
+    }
+
+    /// A client begins a request.
+    pub fn invoked(&mut self, request: &Request) {
+        let seen = self.models.entry(request.agent).or_default().seen;
+        self.requests.insert((request.client, request.number), (request.clone(), seen));
+    }
+
+    /// A reply leaves a host.
+    pub fn replied(&mut self, host: (NodeId, Life), asked: (ClientId, RequestNumber), reply: &Reply) {
+        let (Reply::Answered { answer, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
+        else {
+            return;
+        };
+        let (agent, node) = (request.agent, host.0);
+        let Some(model) = self.models.get(&agent) else { return };
+        if !request.read {
+            let recorded = model
+                .at(*seq)
+                .is_some_and(|(record, _)| (record.client, record.number) == asked && record.answer == *answer);
+            return self.require(recorded, Invariant::AnswerIsRecorded, || {
+                format!("{node} answered {} with {seq} of {agent}, which the data group lacks", asked.0)
+            });
+        }
+        let expected: Option<Answer> =
+            model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).answer);
+        self.require(expected.as_ref() == Some(answer), Invariant::Linearizable, || {
+            format!("{node} read a value that {agent} never had")
+        });
+        let later =
+            self.owners.range((agent, epoch.next())..=(agent, Epoch(u64::MAX))).find(|(_, owner)| **owner != host);
+        if let Some((&(_, later), &(other, _))) = later {
+            self.require(*stale, Invariant::OneReader, || {
+                format!("{node} read {agent} in {epoch} after {other} had got {later}")
+            });
+        }
+    }
+
+    /// A client has its answer. The records give the order of all requests, which must agree with real time.
+    pub fn completed(&mut self, asked: (ClientId, RequestNumber), seq: Seq) {
+        let Some((request, floor)) = self.requests.get(&asked) else { return };
+        let (agent, floor, in_order) = (request.agent, *floor, if request.read { seq >= *floor } else { seq > *floor });
+        self.models.entry(agent).and_modify(|model| model.seen = model.seen.max(seq));
+        self.require(in_order, Invariant::Linearizable, || {
+            format!("{} saw {seq} of {agent} after a client had seen {floor}", asked.0)
+        });
+    }
+
+    fn is_first(&mut self, group: Group, index: LogIndex, digest: Digest) -> bool {
+        let digests = &mut self.digests[group as usize];
+        let Some(known) = digests.get(index.previous().0 as usize).copied() else {
+            digests.push(digest);
+            return true;
+        };
+        self.require(known == digest, Invariant::Agreement, || {
+            format!("two states of the {group:?} group at entry {index}")
+        });
+        false
+    }
+
+    /// Returns the free capacity of each node.
+    fn check_capacity(&mut self, cluster: &Cluster) -> BTreeMap<NodeId, Resources> {
+        let members = cluster.roster.members().iter();
+        let mut free: BTreeMap<_, _> =
+            members.map(|(node, admission)| (*node, admission.applicant.profile.capacity)).collect();
+        for (id, agent) in &cluster.agents {
+            for (node, _) in &agent.copies {
+                let left = free.entry(*node).or_default();
+                self.require(left.covers(agent.spec.need), Invariant::Capacity, || {
+                    format!("{node} has no room for its copy of {id}")
+                });
+                *left = left.less(agent.spec.need);
+            }
+        }
+        free
+    }
+
+    fn check_placement(
+        &mut self,
+        cluster: &Cluster,
+        free: &BTreeMap<NodeId, Resources>,
+        (id, agent): (AgentId, &Agent),
+        earlier: Option<&Agent>,
+    ) {
+        let applicant = |node: NodeId| cluster.roster.members().get(&node).map(|admission| admission.applicant);
+        let zone = |node: NodeId| applicant(node).map(|applicant| applicant.profile.zone);
+        let fitting = free.iter().filter(|(node, free)| {
+            let allowed = applicant(**node)
+                .is_some_and(|it| it.permissions.host && agent.spec.kind.is_none_or(|kind| kind == it.profile.kind));
+            allowed
+                && cluster.roster.departure(**node).is_none()
+                && cluster.is_up(**node)
+                && free.covers(agent.spec.need)
+                && agent.copy(**node).is_none()
+        });
+        let mut fitting = fitting.map(|(node, _)| *node);
+        let lacks_copy = agent.holder().is_none_or(|holder| {
+            let stuck = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
+            stuck || agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into()
+        });
+        if lacks_copy
+            && !agent.ended
+            && !cluster.backlog
+            && let Some(node) = fitting.clone().next()
+        {
+            self.require(false, Invariant::Placed, || format!("{id} waits for a node, and {node} has room"));
+        }
+        let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
+        let mut new =
+            agent.nodes(Role::Standby).filter(|node| earlier.is_none_or(|earlier| earlier.copy(*node).is_none()));
+        if let Some(crowded) = new.find(|new| staying().any(|other| other != *new && zone(other) == zone(*new)))
+            && let Some(better) = fitting.find(|node| staying().all(|other| zone(other) != zone(*node)))
+        {
+            self.require(false, Invariant::Zones, || {
+                format!("the copy of {id} on {crowded} shares a zone, and {better} has room")
+            });
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! How do the simulated clients behave?
+//!
+//! A client has one open request. It stays with the host that answered last, so it finds a host that serves too long.
+//! After a timeout, a redirection or a stale read it sends the same request to another host.
+
+use bytes::Bytes;
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
+use quorumscope_federation::node::{Message, Reply, Request};
+use quorumscope_federation::types::{AgentId, Resources, Seq};
+use serde::{Deserialize, Serialize};
+
+use super::machine::Packet;
+use super::regions::ABROAD;
+use super::world::{Due, OUTSIDE, World};
+
+const TIMEOUT: Span = Span::from_millis(400);
+const AFTER_REFUSAL: Span = Span::from_millis(50);
+const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
+/// A request that is open for longer counts as waiting. It covers one timeout and the retry.
+const PATIENCE: Span = Span::from_millis(600);
+
+/// What a client gets from its agent at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Service {
+    /// Its requests are answered.
+    Answered,
+    /// A host without a lease answers its read, and marks the answer as stale.
+    Stale,
+    /// Its request has been open for more than 600 ms.
+    Waiting,
+}
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub id: ClientId,
+    pub agent: AgentId,
+    /// When its last answered request began.
+    pub served: Option<Time>,
+    pub reads_ppm: u32,
+    /// Whether the last reply was a stale answer.
+    stale: bool,
+    number: RequestNumber,
+    /// The latest record that a reply has named.
+    seen: Seq,
+    open: Option<(Request, Time)>,
+    host: NodeId,
+    /// The host that the last reply named.
+    hint: Option<NodeId>,
+    timer: Time,
+}
+
+impl Client {
+    pub fn service(&self, now: Time) -> Service {
+        match &self.open {
+            Some(_) if self.stale => Service::Stale,
+            Some((_, began)) if now - *began > PATIENCE => Service::Waiting,
+            Some(_) | None => Service::Answered,
+        }
+    }
+}
+
+impl World {
+    /// Adds a client that sends its first request after this time.
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
+        let place = self.clients.len();
+        let (id, number, host) =
+            (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
+        self.clients.push(Client {
+            id,
+            agent,
+            served: None,
+            reads_ppm,
+            stale: false,
+            number,
+            seen: Seq(0),
+            open: None,
+            host,
+            hint: None,
+            timer: self.now,
+        });
+        self.set_timer(place, wait);
+    }
+
+    pub fn on_client_timer(&mut self, place: usize) {
+        if self.clients[place].timer != self.now {
+            return;
+        }
+        let next = self.host_after(self.clients[place].host);
+        let client = &mut self.clients[place];
+        let hint = client.hint.take();
+        if client.open.is_some() {
+            let listed = || self.observer.borrow().checker.cluster.agents.get(&client.agent)?.holder();
+            client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
+        }
+        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.now));
+        let client = &mut self.clients[place];
+        let (host, packet) = (client.host, Packet::Node(Message::Request(request.clone())));
+        client.open = Some((request, began));
+        self.send(OUTSIDE, host, packet);
+        self.set_timer(place, TIMEOUT);
+    }
+
+    pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
+        let place = id.0.wrapping_sub(self.first_client()) as usize;
+        let Some(client) =
+            self.clients.get_mut(place).filter(|client| client.open.is_some() && client.number == number)
+        else {
+            return;
+        };
+        client.stale = matches!(reply, Reply::Answered { stale: true, .. });
+        let wait = match reply {
+            Reply::Answered { seq, stale: false, .. } => {
+                client.served = client.open.take().map(|(_, began)| began);
+                client.seen = client.seen.max(*seq);
+                self.observer.borrow_mut().checker.completed((id, number), *seq);
+                self.coverage.answers += 1;
+                self.rng.span(THINKING)
+            }
+            Reply::Answered { .. } => {
+                self.coverage.stale_reads += 1;
+                AFTER_REFUSAL
+            }
+            Reply::Elsewhere(holder) => {
+                // Hosts with old views may name each other, so a client sometimes ignores the hint.
+                client.hint = holder.filter(|_| self.rng.below(4) > 0);
+                AFTER_REFUSAL
+            }
+            Reply::Expired(seq) => {
+                (client.open, client.seen) = (None, client.seen.max(*seq));
+                self.coverage.expired += 1;
+                AFTER_REFUSAL
+            }
+            Reply::Overloaded | Reply::TooLarge | Reply::Outdated => AFTER_REFUSAL,
+        };
+        self.set_timer(place, wait);
+    }
+
+    fn next_request(&mut self, place: usize) -> Request {
+        let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[place];
+        let read = self.rng.chance_ppm(reads_ppm);
+        let bytes = if read { Bytes::new() } else { self.request_to(agent) };
+        self.clients[place].number.0 += 1;
+        let request = Request { agent, client, number: self.clients[place].number, seen, read, bytes };
+        self.observer.borrow_mut().checker.invoked(&request);
+        request
+    }
+
+    fn set_timer(&mut self, place: usize, wait: Span) {
+        self.clients[place].timer = self.now + wait;
+        self.at(self.now + wait, Due::Client(place));
+    }
+
+    fn first_client(&self) -> u64 {
+        if self.script.regions.is_empty() { 1 } else { u64::from(ABROAD) + 1 }
+    }
+
+    /// The next node that has any capacity. A client of a global agent tries the nodes of all regions.
+    fn host_after(&self, node: NodeId) -> NodeId {
+        if let Some(host) = self.border.hosts.iter().find(|host| **host > node).or(self.border.hosts.first()) {
+            return *host;
+        }
+        let count = self.machines.len();
+        let hosts = |place: &usize| {
+            self.script.founders.get(*place).is_none_or(|(_, capacity)| *capacity != Resources::default())
+        };
+        let place = (0..count).map(|step| (node.0 as usize + step) % count).find(hosts);
+        NodeId(place.unwrap_or(0) as u32 + 1)
+    }
+}

@@ -1,0 +1,256 @@
+//! Scripts from seeds: heavy faults, and moves whose ends are killed.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::cluster::{Mode, Spec};
+use quorumscope_federation::data::{MAILBOX_BYTES, MAX_SESSIONS};
+use quorumscope_federation::node::Step;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::{AgentId, Resources, Zone};
+
+use super::effects::DEVICE;
+use super::named::{self, SOURCE, TARGET, agent, room};
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Script, Traffic, When};
+
+pub(crate) struct Dice(pub Rng);
+
+impl Dice {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
+        low + self.0.below((high - low + 1).into()) as u32
+    }
+
+    pub fn one_in(&mut self, count: u32) -> bool {
+        self.number(1, count) == 1
+    }
+
+    pub fn millis(&mut self, low: u64, high: u64) -> Span {
+        self.0.span((Span::from_millis(low), Span::from_millis(high)))
+    }
+
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+        choices[self.0.below(N as u64) as usize]
+    }
+
+    /// Shorter than a verdict takes, or long enough for a confirmation.
+    fn length(&mut self) -> Span {
+        if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
+    }
+
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+        use Traffic::{Any, Commands, Control, Data, Probes, Views};
+        let all = (2 << nodes) - 1;
+        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
+        // A node that still hears its clients can do the most harm.
+        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
+        let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
+        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
+        let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
+        let both_ways = !self.one_in(3);
+        Disturbance { from: Nodes(from), to: Nodes(to), both_ways, traffic, delay, lasts: self.length() }
+    }
+
+    /// A third of the actions aim at `home`, where the first agent has its data.
+    fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
+        let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
+        let agent = AgentId(self.number(1, agents).into());
+        match self.number(1, 50) {
+            1..=6 => Action::Crash(node, self.length()),
+            7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
+            12..=23 => Action::Disturb(self.disturbance(nodes, node)),
+            24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
+            26..=36 => Action::Migrate(agent, self.one_in(3).then_some(node), self.pick([Mode::Live, Mode::StopStart])),
+            37..=38 => Action::Abort(agent),
+            41 => Action::End(agent),
+            42..=43 => Action::Leave(node),
+            // Long enough for the node to resign.
+            44..=45 => {
+                let (from, to) = (Nodes::of(&[node.0]), Nodes(!1));
+                let lasts = self.millis(3_000, 9_000);
+                Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Data, delay: None, lasts })
+            }
+            46..=48 => Action::Skip(Span::from_secs(self.pick([60, 360, 660, 660]))),
+            49..=50 => Action::Upgrade(node),
+            // n1 issues the tokens.
+            39 if node.0 > 1 => Action::Quarantine(node),
+            _ => Action::Join(if self.one_in(4) { Invitation::Stolen } else { Invitation::Valid }),
+        }
+    }
+}
+
+/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds. Half of the scripts also
+/// change the voters, and a third have effects.
+#[must_use]
+pub fn heavy(seed: u64) -> Script {
+    super::voters::add_changes(faults(seed))
+}
+
+fn faults(seed: u64) -> Script {
+    let mut dice = Dice(Rng::new(seed, 2));
+    let (nodes, agents) = (dice.number(4, 7), dice.number(1, 4));
+    let voters = if nodes > 4 && dice.one_in(5) { 5 } else { 3 };
+    let first_data_voter = dice.number(1, nodes - 2);
+    let spec = |number| {
+        let (zone, data) = (dice.one_in(3).then_some(Zone(1)), vec![NodeId(dice.number(1, nodes + 3))]);
+        let related = vec![AgentId(dice.number(1, 8).into())];
+        Spec {
+            need: room(dice.pick([1, 1, 2])),
+            replicas: dice.pick([1, 1, 1, 2, 3]),
+            zone,
+            data,
+            related,
+            ..agent(number)
+        }
+    };
+    let mut specs: Vec<Spec> = (1..=agents).map(spec).collect();
+    let home = NodeId(nodes);
+    specs[0].data = vec![home];
+    let step = |_| {
+        let time = Time(0) + dice.millis(2_000, 14_000);
+        let when =
+            if dice.one_in(6) { When::Step(dice.pick(Step::ALL), dice.millis(0, 10), time) } else { When::At(time) };
+        (when, dice.action(nodes, agents, home))
+    };
+    let steps = (0..8 + seed % 13).map(step).collect();
+    let sessions = if dice.one_in(4) { 1 } else { MAX_SESSIONS };
+    let script = Script {
+        seed,
+        founders: (0..nodes).map(|place| (Zone(place % 3 + 1), room(dice.number(1, 3)))).collect(),
+        cluster_voters: (1..=voters).map(NodeId).collect(),
+        data_voters: (first_data_voter..first_data_voter + 3).map(NodeId).collect(),
+        edges: Vec::new(),
+        topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
+        latency: (Span(200), dice.millis(1, 40)),
+        loss_ppm: dice.pick([0, 5_000, 30_000]),
+        drift: true,
+        agents: specs,
+        // The first agent has a writer and a reader, which may stay with different hosts.
+        clients: vec![
+            (AgentId(1), 0),
+            (AgentId(1), 1_000_000),
+            (AgentId(if sessions == 1 { 1 } else { agents.into() }), 500_000),
+        ],
+        sessions,
+        routes: Vec::new(),
+        mailbox_bytes: MAILBOX_BYTES,
+        old: if dice.one_in(4) { Nodes::of(&[1, nodes]) } else { Nodes(0) },
+        directory: false,
+        steps,
+        promise: None,
+        regions: Vec::new(),
+    };
+    if seed % 3 == 2 { with_effects(script) } else { script }
+}
+
+/// Turns some agents into relays. Their routes fork, return to the sender, and end at the device or at no one.
+fn with_effects(mut script: Script) -> Script {
+    let mut dice = Dice(Rng::new(script.seed, 7));
+    let count = script.agents.len() as u32;
+    let sure = dice.number(1, count);
+    let relays: Vec<u32> = (1..=count).filter(|number| *number == sure || dice.one_in(2)).collect();
+    for (number, spec) in (1..).zip(&mut script.agents).filter(|(number, _)| relays.contains(number)) {
+        let Spec { name, program, .. } = named::relay(number);
+        (spec.name, spec.program) = (name, program);
+        script.clients.push((AgentId(number.into()), 0));
+    }
+    for relay in relays.iter().flat_map(|relay| [AgentId((*relay).into()); 3]) {
+        let mut route = String::new();
+        let hops = dice.number(1, 4);
+        for hop in 1..=hops {
+            for separator in [',', ' '].into_iter().skip(dice.number(0, 1) as usize) {
+                let number = match dice.number(1, 40) {
+                    1 => None,
+                    2..=8 => Some(0),
+                    _ if hop == hops => Some(dice.number(1, count)),
+                    _ => relays.get(dice.0.below(relays.len() as u64) as usize).copied(),
+                };
+                let agent = |number: u32| script.agents.get((number as usize).wrapping_sub(1));
+                route += number.map_or("nobody", |number| agent(number).map_or(DEVICE, |spec| &spec.name));
+                route.push(separator);
+            }
+        }
+        script.routes.push((relay, route));
+    }
+    Script { mailbox_bytes: dice.pick([256, 512, 2_048]), ..script }
+}
+
+/// Three or four regions with heavy faults of their own, and as many faults and commands in the global group.
+#[must_use]
+pub fn regions(seed: u64) -> Script {
+    // Each node of a region has room for the global agents, since a region does not hand back what it cannot place.
+    let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
+    let mut dice = Dice(Rng::new(seed, 6));
+    let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
+    let region = |number: u32| {
+        let mut region = heavy(dice.0.bits());
+        region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
+        // A gateway knows only the first voters of its region.
+        region.steps.retain(|(_, it)| !matches!(it, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
+        region.steps.truncate(6);
+        if number == lost {
+            let time = When::At(Time(0) + dice.millis(2_000, 10_000));
+            region.steps = region.cluster_voters.iter().map(|voter| (time, Action::Crash(*voter, FOREVER))).collect();
+        }
+        region
+    };
+    let regions = (1..=count).map(region).collect();
+    let global = |agent: AgentId| AgentId::global(agent.0 as u32);
+    let step = |_| {
+        let action = match dice.action(count, agents, NodeId(count)) {
+            Action::Migrate(agent, to, mode) => Action::Migrate(global(agent), to, mode),
+            Action::Abort(agent) => Action::Abort(global(agent)),
+            Action::End(agent) => Action::End(global(agent)),
+            // A new gateway would have no region. And one voter that is up must remain for the chores.
+            Action::Join(_) | Action::Quarantine(NodeId(..=3)) => return None,
+            action => action,
+        };
+        Some((When::At(Time(0) + dice.millis(2_000, 14_000)), action))
+    };
+    let steps = (0..8 + seed % 13).filter_map(step).collect();
+    let spec =
+        |number| Spec { need: small(1), replicas: dice.pick([1, 1, 2]), data: vec![NodeId(count)], ..agent(number) };
+    Script {
+        seed,
+        agents: (1..=agents).map(spec).collect(),
+        founders: (1..=count).map(|region| (Zone(region), small(dice.number(1, 3)))).collect(),
+        latency: (Span::from_millis(5), dice.millis(10, 80)),
+        loss_ppm: dice.pick([0, 5_000, 30_000]),
+        drift: true,
+        clients: vec![(AgentId::global(1), 0), (AgentId::global(1), 1_000_000), (AgentId::global(agents), 500_000)],
+        steps,
+        regions,
+        ..named::calm()
+    }
+}
+
+/// The steps at which a move's source and its target are killed.
+pub type Kills = (Option<Step>, Option<Step>);
+
+/// Either end at each step, and both ends at each pair of steps: 48 cases.
+pub fn kills() -> impl Iterator<Item = Kills> {
+    let choices = || core::iter::once(None).chain(Step::ALL.map(Some));
+    choices().flat_map(move |source| choices().map(move |target| (source, target))).skip(1)
+}
+
+/// One move with these kills. The seed draws the mode, the exact moments, the restarts, and whether the ends vote.
+///
+/// The first kill may prevent the step of the second. That kill then falls into the recovery.
+#[must_use]
+pub fn migration(seed: u64, (source, target): Kills) -> Script {
+    let mut dice = Dice(Rng::new(seed, 3));
+    let begin = Time(0) + dice.millis(2_000, 2_300);
+    let mut steps =
+        vec![(When::At(begin), Action::Migrate(AgentId(1), Some(TARGET), dice.pick([Mode::Live, Mode::StopStart])))];
+    for (node, step) in [(SOURCE, source), (TARGET, target)] {
+        let delay = if dice.one_in(3) { Span(0) } else { dice.millis(0, 12) };
+        let lasts = if dice.one_in(4) { FOREVER } else { dice.millis(20, 4_000) };
+        let latest = begin + dice.millis(1_000, 4_000);
+        steps.extend(step.map(|step| (When::Step(step, delay, latest), Action::Crash(node, lasts))));
+    }
+    let mut script = Script { seed, steps, drift: true, topology: Some(Topology::HubAndSpoke), ..named::calm() };
+    if dice.one_in(2) {
+        let (first, second) = dice.pick([(SOURCE, TARGET), (TARGET, SOURCE)]);
+        (script.cluster_voters, script.data_voters) =
+            (vec![NodeId(1), NodeId(2), first], vec![NodeId(2), NodeId(3), second]);
+    }
+    script
+}

@@ -1,0 +1,195 @@
+//! How does a run send effects, and does each run once?
+//!
+//! Agents with the program `relay` send them along the script's routes. One device reads its mailbox at any replica, so
+//! it gets effects late and twice. The checker keeps mailboxes of its own, and compares them after each entry.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::types::{Incarnation, LogIndex, RequestNumber};
+use quorumscope_federation::agent::{Change, Fault, effect_bytes};
+use quorumscope_federation::cluster::Cluster;
+use quorumscope_federation::data::{Command, MAILBOX, Mail, Operation, Posted, Record};
+use quorumscope_federation::node::{Ask, Group};
+use quorumscope_federation::types::{AgentId, Epoch, encode};
+
+use super::machine::Packet;
+use super::world::{OUTSIDE, REVIEW, World};
+use super::{Coverage, Invariant};
+
+/// The program that sends effects.
+pub(super) const RELAY: &str = "relay";
+/// The name of the device.
+pub(super) const DEVICE: &str = "device";
+
+type Checked = Result<(), (Invariant, String)>;
+
+#[derive(Debug, Default)]
+struct Expected {
+    effects: VecDeque<Posted>,
+    /// The receivers of the first effect's own effects, if these did not fit.
+    waits_for: Vec<String>,
+}
+
+/// The checker's part for effects.
+#[derive(Debug, Default)]
+pub(super) struct Mailboxes {
+    /// The script's limit.
+    pub limit: u64,
+    pub coverage: Coverage,
+    boxes: BTreeMap<String, Expected>,
+    posted: RequestNumber,
+    /// The latest effect from before the calm.
+    owed: RequestNumber,
+    /// The most that one record has sent.
+    largest: u64,
+    /// The latest effect that the device has acted on, and those that it has yet to see.
+    device: (RequestNumber, VecDeque<Posted>),
+}
+
+impl Mailboxes {
+    /// The data group has accepted a record of this agent. If it has `refused` its effects, the record becomes a fault.
+    pub fn accepted(
+        &mut self,
+        (name, from, epoch): (&str, AgentId, Epoch),
+        record: &mut Record,
+        refused: bool,
+        mail: &Mail,
+    ) -> Checked {
+        let (effects, number) = (core::mem::take(&mut record.effects), record.number);
+        if refused {
+            (record.answer, record.change) = (Err(Fault::Full), Change::default());
+            let is_full = effects.iter().any(|effect| self.bytes(&effect.to) >= self.limit);
+            require(is_full, Invariant::MailboxFits, || format!("{from} cannot send, and no mailbox is full"))?;
+        }
+        if record.client == MAILBOX {
+            let own = self.boxes.entry(name.into()).or_default();
+            let is_first = own.effects.front().is_some_and(|it| (it.number, &it.bytes) == (number, &record.request));
+            require(is_first, Invariant::EffectRunsOnce, || format!("{from} ran effect {} out of turn", number.0))?;
+            own.waits_for = effects.iter().filter(|_| refused).map(|effect| effect.to.clone()).collect();
+            if refused && mail.get(name).and_then(|it| it.effects.front()).is_some_and(|it| it.number == number) {
+                self.coverage.effects_waited += 1;
+                return Ok(());
+            }
+            let may_go = !refused || self.waits_for(name, self.boxes.len(), &|other| other == name);
+            require(may_go, Invariant::EffectRunsOnce, || {
+                format!("{from} lost effect {}, which could wait", number.0)
+            })?;
+            let own = self.boxes.entry(name.into()).or_default();
+            own.effects.pop_front();
+            own.waits_for.clear();
+            *if refused { &mut self.coverage.effects_failed } else { &mut self.coverage.effects_run } += 1;
+        } else {
+            self.coverage.mailbox_full += u64::from(refused);
+        }
+        self.largest = self.largest.max(effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum());
+        for effect in effects.into_iter().filter(|_| !refused) {
+            self.posted.0 += 1;
+            let posted = Posted { number: self.posted, from, epoch, seq: record.seq, bytes: effect.bytes };
+            self.device.1.extend((effect.to == DEVICE).then(|| posted.clone()));
+            self.boxes.entry(effect.to).or_default().effects.push_back(posted);
+        }
+        Ok(())
+    }
+
+    pub fn acknowledged(&mut self, name: &str, number: RequestNumber) {
+        self.boxes.entry(name.into()).or_default().effects.retain(|effect| effect.number > number);
+    }
+
+    /// Compares the data group's mailboxes with the expected ones. Each sender may pass the limit by one record.
+    pub fn compare(&self, mail: &Mail, senders: u64) -> Checked {
+        for (name, mailbox) in mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty()) {
+            let known = |effect| self.boxes.get(name).is_some_and(|it| it.effects.contains(effect));
+            let is_equal = self.boxes.get(name).is_some_and(|it| it.effects == mailbox.effects);
+            require(is_equal || mailbox.effects.iter().all(known), Invariant::EffectIsRecorded, || {
+                format!("the mailbox of {name} has another one")
+            })?;
+        }
+        for (name, expected) in self.boxes.iter().filter(|(_, expected)| !expected.effects.is_empty()) {
+            let is_whole = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.effects);
+            require(is_whole, Invariant::EffectRunsOnce, || format!("the mailbox of {name} has lost an effect"))?;
+            require(self.bytes(name) <= 2 * self.limit + (senders + 1) * self.largest, Invariant::MailboxFits, || {
+                format!("{} effects wait for {name}", expected.effects.len())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A mailbox that still has an effect from before the calm, although it waits for no absent receiver.
+    pub fn undelivered(&self, cluster: &Cluster) -> Option<String> {
+        let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
+        let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
+        let (name, _) = self.boxes.iter().find(|(name, expected)| {
+            expected.effects.front().is_some_and(|first| first.number <= self.owed)
+                && !is_absent(name)
+                && !self.waits_for(name, self.boxes.len(), &is_absent)
+        })?;
+        Some(format!("an effect does not reach {name}"))
+    }
+
+    /// The device acts on each effect whose number is above all that it has seen.
+    fn device_read(&mut self, effects: &VecDeque<Posted>) -> Checked {
+        let (seen, unseen) = &mut self.device;
+        for effect in effects {
+            if effect.number <= *seen {
+                self.coverage.device_repeats += 1;
+                continue;
+            }
+            *seen = effect.number;
+            require(unseen.pop_front().as_ref() == Some(effect), Invariant::EffectRunsOnce, || {
+                format!("the device got effect {} out of turn", effect.number.0)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn bytes(&self, name: &str) -> u64 {
+        self.boxes.get(name).map_or(0, |it| it.effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum())
+    }
+
+    /// Whether a chain of at most so many full mailboxes leads from this one to a wanted one.
+    fn waits_for(&self, name: &str, links: usize, is_wanted: &dyn Fn(&str) -> bool) -> bool {
+        let next = self.boxes.get(name).into_iter().flat_map(|it| &it.waits_for);
+        let mut full = next.filter(|next| links > 0 && self.bytes(next) >= 2 * self.limit);
+        full.any(|next| is_wanted(next) || self.waits_for(next, links - 1, is_wanted))
+    }
+}
+
+fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -> Checked {
+    if holds { Ok(()) } else { Err((invariant, detail())) }
+}
+
+impl World {
+    /// What a client writes: a number, for a relay after one of its routes.
+    pub fn request_to(&mut self, agent: AgentId) -> Bytes {
+        let number = (1 + self.rng.below(9)).to_le_bytes();
+        let routes = || self.script.routes.iter().filter(move |(relay, _)| *relay == agent);
+        let count = routes().count() as u64;
+        let route = if count == 0 { None } else { routes().nth(self.rng.below(count) as usize) };
+        [route.map_or("", |(_, route)| route).as_bytes(), &number].concat().into()
+    }
+
+    /// The device reads its mailbox at any replica, and sends the leader an acknowledgement.
+    pub fn review_effects(&mut self) {
+        if self.script.routes.is_empty() {
+            return;
+        }
+        let observer = self.observer.clone();
+        let checker = &mut observer.borrow_mut().checker;
+        let voters = match checker.cluster.voters.index {
+            LogIndex::ZERO => self.script.data_voters.clone(),
+            _ => checker.cluster.voters.counted(),
+        };
+        if self.now < self.calm + REVIEW {
+            checker.mailboxes.owed = checker.mailboxes.posted;
+        }
+        let voter = voters.get(self.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
+        let Some(mailbox) = self.machine(voter).and_then(|machine| machine.data()?.mail().get(DEVICE)) else { return };
+        let read = checker.mailboxes.device_read(&mailbox.effects);
+        checker.check(read);
+        let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device.0);
+        let bytes = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
+        let ask = Ask { group: Group::Data, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
+        self.send(OUTSIDE, self.leader(Group::Data).unwrap_or(voter), Packet::Ask(ask));
+    }
+}

@@ -1,0 +1,220 @@
+//! How does the world carry out a script's steps?
+
+use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
+use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span, Wall};
+use quorumscope_federation::cluster::{Command, Spec};
+use quorumscope_federation::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
+use quorumscope_federation::node::{Ask, Config, Group, Step};
+use quorumscope_federation::topology::DRIFT_PPM;
+use quorumscope_federation::types::{AgentId, Epoch, Kind, Profile, Resources, Zone, encode};
+
+use super::machine::{Machine, Packet};
+use super::named;
+use super::script::{Action, FOREVER, Invitation, Nodes, Script, When};
+use super::tell::Line;
+use super::world::{Due, OUTSIDE, World};
+
+/// The keys of a simulation are no secret.
+fn signer(node: NodeId) -> Ed25519Signer {
+    Ed25519Signer::new(Identity::Node(node), Hash256::of(&node.0.to_le_bytes()).0)
+}
+
+fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
+    let other = if script.edges.contains(&node) { Kind::Edge } else { Kind::Observer };
+    let votes = script.cluster_voters.contains(&node) || script.data_voters.contains(&node);
+    let kind = if votes { Kind::Voter } else { other };
+    Applicant {
+        node,
+        key: signer(node).public_key(),
+        profile: Profile { zone, kind, capacity },
+        permissions: Permissions::ALL,
+    }
+}
+
+pub(super) fn genesis(script: &Script) -> Genesis {
+    let founders = (1..).map(NodeId).zip(&script.founders).map(|(node, machine)| applicant(script, node, *machine));
+    Genesis { nonce: script.seed, founders: founders.collect(), topology: script.topology }
+}
+
+impl World {
+    pub fn add_machine(&mut self, application: Option<Box<Application>>) {
+        let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
+        let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
+        let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
+        // Drift does the most harm at its bounds.
+        let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.rng.below(3) } else { 1 };
+        self.machines
+            .push(Machine::new(Config { id, cluster_voters, data_voters, application, timing, rules, runtime }, rate));
+        let start = self.now + self.rng.span((Span(0), timing.detection.probe));
+        self.at(start, Due::Start(id));
+    }
+
+    /// The operator asks for the script's agents until they exist.
+    pub fn spawn(&mut self) {
+        if self.observer.borrow().checker.cluster.born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64 {
+            self.operate(&Command::Spawn(self.script.agents.clone()));
+        }
+    }
+
+    /// Starts the delay of each action that waits for this step.
+    pub fn trigger(&mut self, step: Step) {
+        for place in 0..self.steps.len() {
+            if let Some((when, _)) = &mut self.steps[place]
+                && let When::Step(awaited, delay, _) = *when
+                && awaited == step
+            {
+                *when = When::At(self.now + delay);
+                self.coverage.faults_at_steps += 1;
+                self.at(self.now + delay, Due::Step(place));
+            }
+        }
+    }
+
+    pub fn on_step(&mut self, place: usize) {
+        let Some((_, action)) = self.steps.get_mut(place).and_then(Option::take) else { return };
+        self.note(Line::Did(action));
+        self.settled = false;
+        let now = self.now;
+        let lasts = match action {
+            Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
+            Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
+            Action::Upgrade(_) | Action::Skip(_) | Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_) => {
+                Span::from_secs(1)
+            }
+            Action::Disturb(_)
+            | Action::Restart(_)
+            | Action::Cut(_)
+            | Action::Heal
+            | Action::Start { .. }
+            | Action::Jump(..)
+            | Action::Migrate(..)
+            | Action::Abort(_)
+            | Action::Quarantine(_)
+            | Action::End(_)
+            | Action::Leave(_)
+            | Action::Join(_) => Span(0),
+        };
+        self.calm = self.calm.max(now + if lasts == FOREVER { Span(0) } else { lasts });
+        match action {
+            Action::Crash(node, lasts) => {
+                let Some(machine) = self.machine(node) else { return };
+                (machine.node, machine.gone) = (None, machine.gone || lasts == FOREVER);
+                if !machine.gone {
+                    self.at(now + lasts, Due::Start(node));
+                }
+            }
+            Action::Restart(node) => {
+                self.machine(node)
+                    .into_iter()
+                    .for_each(|machine| machine.gone &= machine.node.is_some() || machine.barred);
+                self.at(now, Due::Start(node));
+            }
+            Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
+            Action::Heal => self.cuts.clear(),
+            Action::Start { replicas, zone } => {
+                let number = self.script.agents.len() as u32 + 1;
+                self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
+                self.spawn();
+                for reads_ppm in [0, 1_000_000] {
+                    self.add_client((AgentId(number.into()), reads_ppm), Span(0));
+                }
+            }
+            Action::Pause { node, lasts, timers_first } => {
+                self.machine(node)
+                    .into_iter()
+                    .for_each(|machine| machine.paused = (machine.paused.0.max(now + lasts), timers_first));
+            }
+            Action::Disturb(fault) => {
+                self.disturbances.retain(|(_, end)| now < *end);
+                self.disturbances.push((fault, now + fault.lasts));
+                for (node, machine) in (1..).map(NodeId).zip(&mut self.machines) {
+                    machine.gone |= fault.lasts == FOREVER && fault.from.contains(node);
+                }
+            }
+            Action::Jump(node, millis) => {
+                self.machine(node).into_iter().for_each(|machine| machine.wall_offset += i64::from(millis) * 1_000)
+            }
+            Action::Migrate(agent, to, mode) => {
+                self.operate_on(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
+            }
+            Action::Abort(agent) => self.operate_on(agent, |epoch| Command::Abort(agent, epoch)),
+            Action::Quarantine(node) => self.operate(&Command::Quarantine(node)),
+            Action::Join(invitation) => self.join(invitation),
+            Action::End(agent) => self.operate(&Command::End(agent)),
+            Action::Leave(node) => self.operate(&Command::Leave(node)),
+            Action::Promote(node) => self.operate(&Command::Promote(node)),
+            Action::Demote(node) => self.operate(&Command::Demote(node)),
+            Action::LoseDisk(node) => self.lose_disk(node),
+            Action::Upgrade(node) => {
+                self.old.0 &= !Nodes::of(&[node.0]).0;
+                if self.machine(node).and_then(|machine| machine.node.take()).is_some() {
+                    self.at(now, Due::Start(node));
+                }
+            }
+            Action::Skip(span) => self
+                .machines
+                .iter_mut()
+                .for_each(|machine| machine.wall_offset = machine.wall_offset.saturating_add_unsigned(span.0)),
+        }
+    }
+
+    fn operate_on(&mut self, agent: AgentId, command: impl FnOnce(Epoch) -> Command) {
+        let epoch = self.observer.borrow().checker.cluster.agents.get(&agent).map(|agent| agent.epoch);
+        self.operate(&command(epoch.unwrap_or_default()));
+    }
+
+    /// The node that leads a group in the highest term.
+    pub fn leader(&self, group: Group) -> Option<NodeId> {
+        let leaders = (1..).map(NodeId).zip(&self.machines).filter_map(|(id, it)| Some((it.leads(group)?, id)));
+        leaders.max().map(|(_, leader)| leader)
+    }
+
+    /// The operator knows the latest leader, and asks once.
+    fn operate(&mut self, command: &Command) {
+        if let Some(leader) = self.leader(Group::Cluster) {
+            let ask = Ask {
+                group: Group::Cluster,
+                start: Incarnation(1),
+                number: RequestNumber(1),
+                read: false,
+                bytes: encode(command),
+            };
+            self.send(OUTSIDE, leader, Packet::Ask(ask));
+        }
+    }
+
+    /// A majority of the founders with empty disks would found a second federation. The operator must not format the
+    /// disk that would make that majority.
+    fn lose_disk(&mut self, node: NodeId) {
+        let is_empty =
+            |id: &&NodeId| **id == node || self.machines.get(id.0 as usize - 1).is_some_and(|it| it.disk > 0);
+        let founds = |voters: &Vec<NodeId>| 2 * voters.iter().filter(is_empty).count() > voters.len();
+        let diskless = founds(&self.script.cluster_voters) || founds(&self.script.data_voters);
+        let is_known = self.observer.borrow().checker.cluster.members.contains_key(&node);
+        if let Some(machine) = self.machine(node).filter(|_| is_known) {
+            machine.lose_disk();
+            machine.diskless = diskless;
+            self.at(self.now, Due::Start(node));
+        }
+    }
+
+    fn join(&mut self, invitation: Invitation) {
+        let (node, roster) =
+            (NodeId(self.machines.len() as u32 + 1), self.observer.borrow().checker.cluster.roster.clone());
+        let mut entitled = roster.members().iter().filter(|(_, it)| !it.quarantined && it.departure.is_none());
+        let issuer = entitled.next().map_or(NodeId(1), |(issuer, _)| *issuer);
+        let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
+        let wall = first.now(self.now).wall;
+        let expires = if invitation == Invitation::Expired { Wall(0) } else { wall + Span::from_secs(12 * 3_600) };
+        let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
+        let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
+        let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
+        let token = Token::issue(grant, &signer(if invitation == Invitation::Forged { node } else { issuer }), secret);
+        let known = if invitation == Invitation::Stolen { [0; 32] } else { secret };
+        self.add_machine(Some(Box::new(token.redeem(known, applicant(&self.script, node, *like)))));
+        let is_valid = invitation == Invitation::Valid;
+        self.machine(node).into_iter().for_each(|machine| (machine.gone, machine.barred) = (!is_valid, !is_valid));
+        self.observer.borrow_mut().checker.invited.extend(is_valid.then_some(node));
+        self.calm = self.calm.max(self.now + Span::from_secs(2));
+    }
+}

@@ -1,0 +1,290 @@
+//! How often is a detector wrong, and how fast is it right?
+//!
+//! One node watches another among nine. Every method meets the same pauses and the same bad spells:
+//!
+//! - A message takes 1 to 3 ms, and one in a thousand is lost.
+//! - Each link has a bad spell of 5 to 60 s about every ten minutes. It then loses up to 30 % and delays up to 400 ms.
+//! - The watched node's own network has such a spell, on all its links, about every 30 minutes.
+//! - The watched node pauses about once a minute: for 50 ms / u^⅔ with u uniform in (0, 1], and 10 s at most.
+//!
+//! A false verdict is a new verdict on the living node. For the time to detect, a copy of the detector goes on without
+//! answers from a drawn moment. The model is made up: it was not fitted to a real network.
+
+use core::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_federation::detector::{Detection, Detector, Phi, Probe};
+use quorumscope_federation::rules::Rules;
+use quorumscope_federation::topology::Timing;
+
+const NODES: usize = 9;
+const WATCHER: usize = 0;
+const WATCHED: usize = 1;
+/// A trial of the time to detect begins at one tick in so many.
+const TRIAL_TICKS: u64 = 2_000;
+
+/// A way to detect failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    /// Direct probes and a fixed timeout.
+    Fixed,
+    /// The same, with indirect probes before the verdict.
+    FixedIndirect,
+    /// φ over direct probes.
+    Phi,
+    /// φ over heartbeat counters. Each node sends all it knows to one drawn peer in each probe interval, and gets that
+    /// peer's in return.
+    PhiGossip,
+    /// The same, with a verdict at this lower level of φ. Only that makes gossip as quick as probes.
+    HastyGossip(Phi),
+    /// φ over direct probes, with indirect probes before the verdict. Nodes use this one.
+    PhiIndirect,
+}
+
+impl Method {
+    /// The methods that wait for φ = 8 or a timeout, with their names.
+    pub const ALL: [(Self, &str); 5] = [
+        (Self::Fixed, "fixed timeout"),
+        (Self::FixedIndirect, "fixed timeout, indirect probes"),
+        (Self::Phi, "φ"),
+        (Self::PhiGossip, "φ over gossip"),
+        (Self::PhiIndirect, "φ, indirect probes (ours)"),
+    ];
+}
+
+/// One point of a method's curve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Point {
+    /// The mean time from a crash to the verdict.
+    pub detection: Span,
+    /// The false verdicts in the whole time.
+    pub false_verdicts: u64,
+    /// The pauses of the watched node that lasted longer than `detection`. Until its end such a pause looks like a
+    /// crash, so no detector of this speed can expect far fewer false verdicts.
+    pub long_pauses: u64,
+}
+
+/// Episodes that begin at drawn times. Each has a severity from 0 to 999.
+#[derive(Debug)]
+struct Episodes {
+    rng: Rng,
+    mean_gap: Span,
+    length: fn(&mut Rng) -> Span,
+    current: (Mono, Mono, u64),
+}
+
+impl Episodes {
+    fn new(concern: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> Span) -> Self {
+        Self {
+            rng: Rng::new(5, concern),
+            mean_gap: Span::from_secs(mean_gap_secs),
+            length,
+            current: Default::default(),
+        }
+    }
+
+    /// The end and the severity of the episode at this time.
+    fn at(&mut self, now: Mono) -> Option<(Mono, u64)> {
+        while self.current.1 <= now {
+            let start = self.current.1 + self.rng.span((Span(0), Span(2 * self.mean_gap.0)));
+            self.current = (start, start + (self.length)(&mut self.rng), self.rng.below(1_000));
+        }
+        (self.current.0 <= now).then_some((self.current.1, self.current.2))
+    }
+}
+
+fn spell(rng: &mut Rng) -> Span {
+    rng.span((Span::from_secs(5), Span::from_secs(60)))
+}
+
+/// The larger of three uniform numbers is the cube root of one.
+fn pause(rng: &mut Rng) -> Span {
+    let root = (0..3).map(|_| 1 + rng.below(1_000_000)).max().unwrap_or(1);
+    Span(50_000 * 1_000_000_000_000 / (root * root)).min(Span::from_secs(10))
+}
+
+fn pauses() -> Episodes {
+    Episodes::new(2, 60, pause)
+}
+
+/// Counts the pauses that last longer than `least`, in a run of this length.
+fn long_pauses(least: Span, length: Span) -> u64 {
+    let (mut pauses, mut count) = (pauses(), 0);
+    loop {
+        pauses.at(pauses.current.1);
+        let (start, end, _) = pauses.current;
+        if start.0 >= length.0 {
+            return count;
+        }
+        count += u64::from(end - start > least);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Flight {
+    /// The watched node's answer reaches the watcher, directly or through a helper.
+    Answer { direct: bool },
+    /// A node's latest counter of the watched node reaches a peer, which may have to reply.
+    Counter { from: usize, to: usize, counter: u64, reply: bool },
+}
+
+#[derive(Debug)]
+struct Network {
+    rng: Rng,
+    links: Vec<Episodes>,
+    uplink: Episodes,
+    pauses: Episodes,
+    flights: BinaryHeap<Reverse<(Mono, Flight)>>,
+}
+
+impl Network {
+    /// When a message is handled that travels along this path.
+    fn travel(&mut self, sent: Mono, path: &[usize]) -> Option<Mono> {
+        let mut time = sent;
+        for (&from, &to) in path.iter().zip(path.iter().skip(1)) {
+            let own = self.uplink.at(sent).filter(|_| from == WATCHED || to == WATCHED);
+            let spells = self.links[from.min(to) * NODES + from.max(to)].at(sent).into_iter().chain(own);
+            let severity = spells.map(|(_, severity)| severity).max().unwrap_or(0);
+            if self.rng.chance_ppm(1_000 + 300 * severity as u32) {
+                return None;
+            }
+            time = time + self.rng.span((Span(1_000), Span(3_000 + 400 * severity)));
+            if let Some((end, _)) = self.pauses.at(sent).filter(|_| to == WATCHED) {
+                time = time.max(end);
+            }
+        }
+        Some(time)
+    }
+
+    fn send(&mut self, now: Mono, path: &[usize], flight: Flight) {
+        let arrival = self.travel(now, path);
+        self.flights.extend(arrival.map(|arrival| Reverse((arrival, flight))));
+    }
+
+    fn probe(&mut self, now: Mono, to: NodeId, probe: Probe) {
+        let helper = to.0 as usize;
+        match probe == Probe::PingFor(id(WATCHED)) {
+            true => self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Flight::Answer { direct: false }),
+            false => self.send(now, &[WATCHER, WATCHED, WATCHER], Flight::Answer { direct: true }),
+        }
+    }
+
+    fn gossip(&mut self, now: Mono, from: usize, counters: &mut [u64; NODES]) {
+        if from != WATCHED || self.pauses.at(now).is_none() {
+            counters[from] += u64::from(from == WATCHED);
+            let to = (from + 1 + self.rng.below(NODES as u64 - 1) as usize) % NODES;
+            self.send(now, &[from, to], Flight::Counter { from, to, counter: counters[from], reply: true });
+        }
+    }
+
+    /// Delivers what arrives until `now`.
+    fn deliver(&mut self, now: Mono, counters: &mut [u64; NODES], detector: &mut Detector) {
+        while let Some(&Reverse((time, flight))) = self.flights.peek().filter(|Reverse((time, _))| *time <= now) {
+            self.flights.pop();
+            let direct = match flight {
+                Flight::Answer { direct } => direct,
+                Flight::Counter { from, to, counter, reply } => {
+                    let news = counter > counters[to];
+                    counters[to] = counters[to].max(counter);
+                    if reply {
+                        self.send(
+                            time,
+                            &[to, from],
+                            Flight::Counter { from: to, to: from, counter: counters[to], reply: false },
+                        );
+                    }
+                    if !news || to != WATCHER {
+                        continue;
+                    }
+                    true
+                }
+            };
+            let answer = if direct {
+                Probe::Ack { origin: None, leased: true }
+            } else {
+                Probe::AckFor { node: id(WATCHED), leased: true }
+            };
+            detector.receive(time, id(WATCHED), answer, true);
+        }
+    }
+}
+
+fn id(node: usize) -> NodeId {
+    NodeId(node as u32)
+}
+
+/// Runs a method for this long. A longer `allowed_pause` makes it slower and surer.
+#[must_use]
+pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
+    let (timing, usual) = (Timing::SMALL, Timing::SMALL.detection);
+    let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { usual.history };
+    let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { usual.helpers } else { 0 };
+    let settings = Detection { allowed_pause, history, helpers, ..usual };
+    let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), Mono(0));
+    detector.watch(Mono(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
+    let mut network = Network {
+        rng: Rng::new(5, 0),
+        links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, spell)).collect(),
+        uplink: Episodes::new(1, 1_800, spell),
+        pauses: pauses(),
+        flights: BinaryHeap::new(),
+    };
+    let gossips = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
+    let (tick, mut trials) = (timing.tick(), Rng::new(5, 3));
+    let judges = |detector: &Detector, now| match method {
+        Method::HastyGossip(level) => detector.levels(now).any(|(_, phi)| phi >= level),
+        _ => detector.verdicts().next().is_some(),
+    };
+    let (mut counters, mut judged, mut false_verdicts, mut detection) = ([0; NODES], false, 0, (0, 0));
+    for round in 0..length.0 / tick.0 {
+        let now = Mono(round * tick.0);
+        network.deliver(now, &mut counters, &mut detector);
+        detector.tick(now, |to, probe| {
+            if !gossips {
+                network.probe(now, to, probe)
+            }
+        });
+        let speakers =
+            (0..NODES).filter(|node| gossips && (round + *node as u64).is_multiple_of(usual.probe.0 / tick.0));
+        speakers.for_each(|node| network.gossip(now, node, &mut counters));
+        let verdict = judges(&detector, now);
+        false_verdicts += u64::from(verdict && !core::mem::replace(&mut judged, verdict));
+        judged = verdict;
+        if trials.below(TRIAL_TICKS) == 0 {
+            let (mut alone, mut time) = (detector.clone(), now);
+            while !judges(&alone, time) {
+                time = time + tick;
+                alone.tick(time, |_, _| ());
+            }
+            detection = (detection.0 + (time - now).0, detection.1 + 1);
+        }
+    }
+    let detection = Span(detection.0 / u64::max(detection.1, 1));
+    Point { detection, false_verdicts, long_pauses: long_pauses(detection, length) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_pause_in_eight_lasts_four_times_the_shortest() {
+        let count = |millis| long_pauses(Span::from_millis(millis), Span::from_secs(100 * 3_600));
+        assert!(
+            (5_800..6_200).contains(&count(49)) && (650..850).contains(&count(200)),
+            "{} {}",
+            count(49),
+            count(200)
+        );
+    }
+
+    #[test]
+    fn at_no_longer_a_time_to_detect_our_detector_errs_less_than_a_fixed_timeout() {
+        let hour = Span::from_secs(3_600);
+        let (ours, fixed) =
+            (measure(Method::PhiIndirect, Span(0), hour), measure(Method::Fixed, Span::from_millis(350), hour));
+        assert!(ours.detection <= fixed.detection && ours.false_verdicts < fixed.false_verdicts, "{ours:?} {fixed:?}");
+    }
+}

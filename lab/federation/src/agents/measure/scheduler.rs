@@ -1,0 +1,120 @@
+//! A load for the scheduler. The caller holds the clock.
+
+use core::fmt::Display;
+
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Wall};
+use quorumscope_federation::cluster::{Agent, ClusterGroup, Command, Spec};
+use quorumscope_federation::join::{Applicant, Genesis, Permissions};
+use quorumscope_federation::rules::Rules;
+use quorumscope_federation::scheduler::Demand;
+use quorumscope_federation::types::{Kind, Life, Profile, Zone};
+
+use crate::agents::named::{agent, room};
+
+/// Nodes of four sizes in three zones, and agents of three sizes. Each agent prefers a zone and a node with its data.
+#[derive(Clone, Debug)]
+pub struct Load {
+    group: ClusterGroup,
+    specs: Vec<Spec>,
+}
+
+impl Load {
+    /// A cluster whose nodes are up. Ten agents a node fill about half of it.
+    #[must_use]
+    pub fn new(nodes: u32, agents: u32) -> Self {
+        let founder = |node: u32| {
+            let profile = Profile { zone: Zone(node % 3), kind: Kind::Observer, capacity: room(16 + 16 * (node % 4)) };
+            Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
+        };
+        let genesis = Genesis { nonce: 0, founders: (1..=nodes).map(founder).collect(), topology: None };
+        let (mut group, mut rng) = (ClusterGroup::new(&genesis, Rules::default()), Rng::new(0, 4));
+        (1..=nodes).for_each(|node| apply(&mut group, Some(Command::Up(NodeId(node), Life::default()))));
+        let mut below = |bound: u32| rng.below(bound.into()) as u32;
+        let spec = |number| Spec {
+            need: room(1 + below(3)),
+            zone: Some(Zone(below(3))),
+            data: vec![NodeId(1 + below(nodes))],
+            ..agent(number)
+        };
+        Self { group, specs: (0..agents).map(spec).collect() }
+    }
+
+    /// Places all agents with the scheduler alone. Returns how many found a node.
+    #[must_use]
+    pub fn schedule(&self) -> usize {
+        let mut board = self.group.state().board(Rules::default());
+        let place = |spec: &Spec| {
+            let (node, _) =
+                board.choose(&Demand { need: spec.need, zone: spec.zone, data: &spec.data, ..Demand::default() })?;
+            board.reserve(node, spec.need);
+            Some(())
+        };
+        self.specs.iter().filter_map(place).count()
+    }
+
+    /// Places all agents as a replica does: one `Spawn`, and further entries until none is left. Returns how many found
+    /// a node.
+    pub fn spawn(&mut self) -> usize {
+        apply(&mut self.group, Some(Command::Spawn(core::mem::take(&mut self.specs))));
+        while self.group.state().backlog {
+            apply(&mut self.group, None);
+        }
+        self.group.state().agents.values().filter_map(Agent::holder).count()
+    }
+}
+
+/// An SVG picture with logarithmic scales. A row has the number of agents, the milliseconds in the state machine, and
+/// those of the scheduler alone.
+#[must_use]
+pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
+    const TITLE: &str = "Milliseconds to place all agents, with ten agents a node";
+    let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
+    let (low, high) = (decades().fold(0.0, f64::min).floor(), decades().fold(2.0, f64::max).ceil());
+    let x = |agents: u32| 56.0 + 440.0 * (f64::from(agents).log10() - 2.9) / 1.8;
+    let y = |ms: f64| 280.0 - 240.0 * (ms.max(0.001).log10() - low) / (high - low);
+    let text = |x: f64, y: f64, anchor: &str, fill: &str, words: &dyn Display| {
+        format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}" fill="{fill}">{words}</text>"#)
+    };
+    let mut parts = vec![
+        format!(r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 520 340" role="img" aria-label="{TITLE}">"#),
+        r#"<style>text{font:12px sans-serif}</style><rect width="520" height="340" fill="white"/>"#.into(),
+        text(56.0, 28.0, "start", "#444", &TITLE),
+        text(276.0, 318.0, "middle", "#444", &"agents"),
+    ];
+    for ms in (low as i32..=high as i32).map(|decade| 10_f64.powi(decade)) {
+        parts.push(format!(r##"<path stroke="#ddd" d="M56 {:.1}h440"/>"##, y(ms)));
+        parts.push(text(50.0, y(ms) + 4.0, "end", "#444", &ms));
+    }
+    parts.extend(rows.iter().map(|(agents, _)| text(x(*agents), 298.0, "middle", "#444", agents)));
+    for (line, name, colour) in [(0, "in the state machine", "#b4451f"), (1, "scheduler alone", "#1f6fb4")] {
+        let dots = || rows.iter().map(|(agents, times)| (x(*agents), y(times[line])));
+        let points: Vec<String> = dots().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
+        parts.push(format!(r#"<polyline fill="none" stroke="{colour}" points="{}"/>"#, points.join(" ")));
+        parts.extend(dots().map(|(x, y)| format!(r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="{colour}"/>"#)));
+        parts.push(text(66.0, 58.0 + 16.0 * line as f64, "start", colour, &name));
+    }
+    parts.push(r##"<rect fill="none" stroke="#888" x="56" y="40" width="440" height="240"/></svg>"##.into());
+    parts.join("\n") + "\n"
+}
+
+fn apply(group: &mut ClusterGroup, command: Option<Command>) {
+    // A refusal shows in the number of placed agents.
+    let _ = group.execute(group.state().index.next(), Wall(0), command);
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn both_ways_place_every_agent() {
+        let mut load = super::Load::new(110, 1_100);
+        assert_eq!((load.schedule(), load.spawn()), (1_100, 1_100));
+    }
+
+    #[test]
+    fn the_picture_gives_each_decade_the_same_height() {
+        let picture = super::picture(&[(1_000, [10.0, 1.0]), (10_000, [100.0, 10.0])]);
+        assert!(picture.contains("80.4,160.0 324.9,40.0") && picture.contains("80.4,280.0 324.9,160.0"), "{picture}");
+    }
+}

@@ -1,0 +1,92 @@
+//! What does a topology cost, and how fast does a verdict spread in it?
+//!
+//! The whole simulation runs, with both groups and all leases, but without agents. The last node crashes.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::cluster::Decision;
+use quorumscope_federation::node::Event;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::Zone;
+
+use crate::agents::script::{Action, FOREVER, When};
+use crate::agents::world::World;
+use crate::agents::{Line, Options, Script, named};
+
+/// The cluster has settled by then, and the count begins.
+const COUNT_FROM: Time = Time(8_000_000);
+/// The length of the count. The crash follows it.
+const COUNT_SECS: u64 = 5;
+
+/// The figures of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Figures {
+    /// The messages and the bytes that a node sends in a calm second, on average. Headers of the transport do not
+    /// count.
+    pub mean: (u64, u64),
+    /// The same for the busiest node.
+    pub busiest: (u64, u64),
+    /// From the crash to the first verdict.
+    pub verdict: Span,
+    /// From that verdict until all other nodes have it. `None` if some node never gets it.
+    pub spread: Option<Span>,
+    /// From the crash to the confirmation in the log.
+    pub confirmed: Span,
+}
+
+/// Runs this many nodes, four at least, with latencies of 1 to 20 ms. Returns `None` if the run fails.
+#[must_use]
+pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
+    let (victim, crash) = (NodeId(nodes), COUNT_FROM + Span::from_secs(COUNT_SECS));
+    let script = Script {
+        founders: (0..nodes).map(|place| (Zone(place % 3), named::room(1))).collect(),
+        topology: Some(topology),
+        latency: (Span::from_millis(1), Span::from_millis(20)),
+        agents: Vec::new(),
+        clients: Vec::new(),
+        steps: vec![(When::At(crash), Action::Crash(victim, FOREVER))],
+        ..named::calm()
+    };
+    let options = Options { tell: true, ..Options::default() };
+    let mut world = World::new(&script, &options);
+    world.run_until(COUNT_FROM);
+    world.meter = Some(vec![(0, 0); nodes as usize + 1]);
+    world.run_until(crash);
+    let sent = world.meter.take()?;
+    world.run_until(Time(u64::MAX));
+    let report = Some(world.report()).filter(|report| report.violation.is_none())?;
+
+    let (mut knowing, mut times, mut confirmed) = (BTreeSet::new(), Vec::new(), None);
+    for (time, line) in &report.lines {
+        if let Line::Node(node, Event::Judged(verdict) | Event::Heard(verdict)) = line {
+            times.extend((verdict.node == victim && knowing.insert(*node)).then_some(*time));
+        } else if *line == Line::Decided(Decision::Confirmed(victim)) {
+            confirmed = Some(*time);
+        }
+    }
+    let (first, last) = (*times.first()?, *times.last()?);
+    let rate = |(messages, bytes): (u64, u64), nodes: u32| {
+        let share = |sum: u64| (2 * sum / (COUNT_SECS * u64::from(nodes))).div_ceil(2);
+        (share(messages), share(bytes))
+    };
+    Some(Figures {
+        mean: rate(sent.iter().fold((0, 0), |sum, node| (sum.0 + node.0, sum.1 + node.1)), nodes),
+        busiest: rate(*sent.iter().max()?, 1),
+        verdict: first - crash,
+        spread: (times.len() + 1 == nodes as usize).then(|| last - first),
+        confirmed: confirmed? - crash,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gossip_brings_a_verdict_to_all_and_spares_the_hub() {
+        let [hub, gossip] = [Topology::HubAndSpoke, Topology::Gossip].map(|topology| measure(50, topology).unwrap());
+        assert!(gossip.spread.is_some() && hub.spread.is_none(), "{hub:?} {gossip:?}");
+        assert!(gossip.busiest.0 < hub.busiest.0, "{hub:?} {gossip:?}");
+    }
+}

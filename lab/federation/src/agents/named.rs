@@ -1,0 +1,356 @@
+//! The written scripts: the examples, and the witness of each rule.
+//!
+//! All begin alike. n1 to n3 vote in both groups and host nothing. n4 to n6 host, one in each zone. The counter a1 runs
+//! on n4, with one client that writes and one that reads.
+
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::cluster::{Mode, Spec};
+use quorumscope_federation::data::{MAILBOX_BYTES, MAX_SESSIONS};
+use quorumscope_federation::node::Step;
+use quorumscope_federation::rules::Rule;
+use quorumscope_federation::types::{AgentId, Resources, Zone};
+
+use super::check::{Invariant, PROGRAM};
+use super::effects::RELAY;
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Promise, Script, Traffic, When};
+use super::voters;
+
+pub(super) const SOURCE: NodeId = NodeId(4);
+pub(super) const TARGET: NodeId = NodeId(5);
+const AGENT: AgentId = AgentId(1);
+const GLOBAL: AgentId = AgentId::global(1);
+const VOTERS: &[u32] = &[1, 2, 3];
+const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
+
+/// The names of the examples.
+pub const EXAMPLES: [&str; 9] = [
+    "host-lost",
+    "zone-lost",
+    "live-move",
+    "target-lost",
+    "node-leaves",
+    "agent-ends",
+    "host-returns",
+    "voter-replaced",
+    "split-region",
+];
+
+/// The example of this name, or the witness of the rule of this name.
+#[must_use]
+pub fn script(name: &str) -> Option<Script> {
+    let live = at(2_000, Action::Migrate(AGENT, None, Mode::Live));
+    Some(match name {
+        "host-lost" => with([at(3_000, Action::Crash(SOURCE, FOREVER))]),
+        "zone-lost" => Script {
+            agents: vec![Spec { replicas: 2, ..agent(1) }, agent(2)],
+            ..with([NodeId(1), SOURCE].map(|node| at(3_000, Action::Crash(node, FOREVER))))
+        },
+        "live-move" => with([live]),
+        "target-lost" => {
+            with([live, (When::Step(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
+        }
+        "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
+        "agent-ends" => with([at(3_000, Action::End(AGENT))]),
+        "host-returns" => host_returns(),
+        "voter-replaced" => voters::voter_replaced(),
+        "split-region" => three_regions([disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)))]),
+        _ => witness(name.parse().ok()?).0,
+    })
+}
+
+/// A script that passes with all rules, and the invariant that it breaks without this one.
+#[must_use]
+pub fn witness(rule: Rule) -> (Script, Invariant) {
+    // The source loses the cluster group, but reaches the data group and its clients.
+    let zombie = [cut(3_000, Traffic::Control, 6_000)];
+    // The data group accepts a record, its answer is lost, and the host dies.
+    let lost_answer = [lose(3_000, VOTERS, &[4], Traffic::Data, 1_000), at(4_000, Action::Crash(SOURCE, FOREVER))];
+    match rule {
+        Rule::LearnCapped => {
+            let stutter = (0..16).map(|round| pause(2_000 + round * 1_250, SOURCE, 1_200));
+            (Script { promise: Some(Promise::Undoubted(SOURCE, time(15_000))), ..with(stutter) }, Invariant::Steady)
+        }
+        Rule::OwnPause => {
+            let pause = at(3_000, Action::Pause { node: TARGET, lasts: millis(2_000), timers_first: true });
+            (Script { promise: Some(Promise::Undoubted(SOURCE, time(0))), ..with([pause]) }, Invariant::Steady)
+        }
+        Rule::IndirectProbes => {
+            let deaf = lose(3_000, VOTERS, &[4], Traffic::Probes, 4_000);
+            (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with([deaf]) }, Invariant::Steady)
+        }
+        Rule::NoLeaseIsSuspect => {
+            (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Any, FOREVER))]), Invariant::Progress)
+        }
+        Rule::LeaseFromSend => {
+            let late = delay(3_000, VOTERS, &[4], Traffic::Views, 2_500, 6_000);
+            // A write would show the host that it is fenced.
+            let clients = vec![(AGENT, 1_000_000)];
+            (Script { clients, ..with([cut(3_000, Traffic::Probes, 6_000), late]) }, Invariant::OneReader)
+        }
+        Rule::ClockPerRead => (with([pause(3_000, SOURCE, 5_000)]), Invariant::OneReader),
+        Rule::ConfirmByIndex => {
+            (with([cut(3_000, Traffic::Probes, 6_000), cut(4_800, Traffic::Any, 4_000)]), Invariant::OneReader)
+        }
+        Rule::WaitByMono => {
+            let jumps = VOTERS.iter().map(|voter| at(4_200, Action::Jump(NodeId(*voter), 10_000)));
+            (with(jumps.chain([cut(3_000, Traffic::Any, 5_000)])), Invariant::OneReader)
+        }
+        Rule::AcquireFirst => {
+            let slow = delay(3_000, &[5], VOTERS, Traffic::Data, 280, 6_000);
+            (with(zombie.into_iter().chain([slow])), Invariant::Linearizable)
+        }
+        Rule::FenceRecords => (with(zombie), Invariant::Linearizable),
+        Rule::RefusalFreesNumber => (with(zombie), Invariant::Progress),
+        Rule::AcceptFirst => (with([]), Invariant::AnswerIsRecorded),
+        Rule::ClientsSession => (with(lost_answer), Invariant::AtMostOnce),
+        Rule::AnswerNamesRecord => (with(lost_answer), Invariant::Linearizable),
+        Rule::AbortNewEpoch => (late_quiesce(), Invariant::OneReader),
+        Rule::RestartNewEpoch => (with([at(3_000, Action::Crash(SOURCE, millis(200)))]), Invariant::OneOwner),
+        Rule::ZoneFirst => {
+            let mut script = with([]);
+            script.founders[4].0 = Zone(1);
+            script.agents = vec![Spec { replicas: 2, data: vec![SOURCE, TARGET], ..agent(1) }];
+            (script, Invariant::Zones)
+        }
+        Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
+        Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
+        Rule::TokenProof => (with([at(2_000, Action::Join(Invitation::Stolen))]), Invariant::Invited),
+        Rule::DropLast => (end_during_start(), Invariant::Linearizable),
+        Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
+        Rule::DrainFirst => {
+            (with([cut(3_000, Traffic::Views, 1_500), at(3_100, Action::Leave(SOURCE))]), Invariant::OneReader)
+        }
+        Rule::NoDataResigns => {
+            (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Data, FOREVER))]), Invariant::Progress)
+        }
+        Rule::AskBeforeResign => {
+            let outage = disturb(3_000, fault(VOTERS, &[1, 2, 3, 4, 5, 6], Traffic::Data, millis(8_000)));
+            // A node reaches itself through any cut, so other nodes vote in the cluster group.
+            let cluster_voters = [4, 5, 6].map(NodeId).into();
+            (
+                Script { cluster_voters, promise: Some(Promise::Unsuspected(SOURCE)), ..with([outage]) },
+                Invariant::Steady,
+            )
+        }
+        Rule::ExpireSafely => {
+            let deaf = lose(3_000, &[4], &[0], Traffic::Any, 2_000);
+            (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
+        }
+        Rule::BanInData => (with([at(3_000, Action::Quarantine(SOURCE))]), Invariant::Banned),
+        Rule::NoRushBack => (host_returns(), Invariant::Restraint),
+        Rule::SchedulerVersion => {
+            let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
+            (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
+        }
+        Rule::KeepMajority => (voters::demotion_beside_a_dead_voter(), Invariant::Progress),
+        Rule::ReadVotersFirst => (voters::restarts_after_a_promotion(), Invariant::Voters),
+        Rule::AnnounceVoters => (voters::all_voters_replaced(), Invariant::Progress),
+        Rule::SameDisk | Rule::EmptyStoreWaits => (voters::disk_lost(), Invariant::LostDisk),
+        Rule::RegionLease => {
+            let split = disturb(3_000, fault(&[1], &[2, 3], Traffic::Any, millis(6_000)));
+            (three_regions([split]), Invariant::OneReader)
+        }
+        Rule::ReleaseFirst => {
+            (unheard(Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::StopStart)), Invariant::OneReader)
+        }
+        Rule::RegionOutlivesGateway => (unheard(Action::Crash(NodeId(1), millis(10))), Invariant::OneReader),
+        Rule::MirrorByIndex => {
+            let late = delay(1_400, &[1], &[1], Traffic::Commands, 4_000, 1_200);
+            (
+                three_regions([late, at(3_500, Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::Live))]),
+                Invariant::Progress,
+            )
+        }
+        Rule::SilentRegionIsSuspect => {
+            let mut script = three_regions([]);
+            script.regions[0].steps =
+                VOTERS.iter().map(|voter| at(3_000, Action::Crash(NodeId(*voter), FOREVER))).collect();
+            (script, Invariant::Progress)
+        }
+        Rule::EffectsWithRecord => (relays(&["counter-2 "], zombie), Invariant::EffectIsRecorded),
+        Rule::TakeFirst => {
+            let slow = delay(3_000, VOTERS, &[5], Traffic::Any, 600, 300);
+            (relays(&["counter-2 "], [slow]), Invariant::EffectRunsOnce)
+        }
+        Rule::RepeatEffects => {
+            (relays(&["counter-2 "], [lose(3_000, VOTERS, &[5], Traffic::Any, 400)]), Invariant::Progress)
+        }
+        Rule::BoundMailbox => (relays(&["nobody "], [at(4_000, Action::Heal)]), Invariant::MailboxFits),
+        Rule::WaitForRoom => {
+            let mut script = relays(&["relay-2 counter-3 ", ""], [at(3_000, Action::Crash(NodeId(6), FOREVER))]);
+            script.clients.truncate(1);
+            (script, Invariant::EffectRunsOnce)
+        }
+        Rule::NoCircularWait => {
+            let doubling = "relay-2,relay-2 relay-1,relay-1 ".repeat(4);
+            (relays(&[&doubling, ""], [at(3_000, Action::Heal)]), Invariant::Progress)
+        }
+        Rule::WaitHasTurn => {
+            // a1 runs on the data group's only voter, so it would win each free place.
+            let flood = format!("relay-1 {} ", ["counter-3"; 16].join(","));
+            let script = relays(&[&flood, "relay-2 counter-3 "], [at(4_000, Action::Heal)]);
+            (Script { data_voters: vec![SOURCE], latency: (millis(30), millis(40)), ..script }, Invariant::Progress)
+        }
+        Rule::AcknowledgeByNumber => {
+            (relays(&["device "], [delay(3_000, &[0], VOTERS, Traffic::Data, 300, 1_000)]), Invariant::EffectRunsOnce)
+        }
+        Rule::DecideByLog => {
+            let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
+            (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
+        }
+    }
+}
+
+/// The source quiesces, the move is aborted, and the source serves again. Its `Quiesced` arrives during a second move,
+/// of which it has not heard.
+fn late_quiesce() -> Script {
+    with([
+        delay(2_900, &[4], VOTERS, Traffic::Commands, 1_500, 1_100),
+        at(3_000, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+        at(3_200, Action::Abort(AGENT)),
+        cut(4_000, Traffic::Any, 5_000),
+        at(4_100, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+    ])
+}
+
+/// The host restarts, and the next holder is slow to reach the data group. The agent ends between its `Acquire` and its
+/// load, and it does not hear of that.
+fn end_during_start() -> Script {
+    let script = with([
+        delay(3_000, &[4, 5], VOTERS, Traffic::Data, 250, 3_000),
+        at(3_000, Action::Crash(SOURCE, millis(100))),
+        disturb(3_250, fault(&[4, 5], VOTERS, Traffic::Views, millis(1_500))),
+        at(3_720, Action::End(AGENT)),
+    ]);
+    // One of the readers comes before the writer's record is fenced.
+    Script { clients: [(AGENT, 0)].into_iter().chain([(AGENT, 1_000_000); 5]).collect(), ..script }
+}
+
+/// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.
+fn host_returns() -> Script {
+    let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
+    with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
+}
+
+/// A relay with a writer for each route, and then a counter, on n4, n5 and n6. Clients fill a mailbox with two effects.
+fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    let count = routes.len() as u32;
+    let spec =
+        |number| Spec { data: vec![NodeId(3 + number)], ..if number > count { agent(number) } else { relay(number) } };
+    let routes: Vec<_> = (1..).map(AgentId).zip(routes.iter().map(|route| String::from(*route))).collect();
+    let clients = routes.iter().map(|(relay, _)| (*relay, 0)).collect();
+    Script { agents: (1..=count + 1).map(spec).collect(), clients, routes, mailbox_bytes: 512, ..with(steps) }
+}
+
+/// Three regions that begin like any other script. The global counter g1 runs in the first.
+fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    Script {
+        founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
+        latency: (millis(10), millis(20)),
+        agents: vec![Spec { data: Vec::new(), ..agent(1) }],
+        clients: vec![(GLOBAL, 0), (GLOBAL, 1_000_000)],
+        regions: (2..5).map(|seed| Script { seed, ..calm() }).collect(),
+        ..with(steps)
+    }
+}
+
+/// The global agent's host hears nothing of its region while this happens. The second region stands by.
+fn unheard(action: Action) -> Script {
+    let mut script = three_regions([at(3_100, action)]);
+    script.regions[0].steps = vec![disturb(3_000, fault(&[4, 5, 6], VOTERS, Traffic::Views, millis(1_800)))];
+    script.agents[0].replicas = 2;
+    Script { clients: vec![(GLOBAL, 1_000_000); 4], ..script }
+}
+
+/// The common beginning, without steps.
+pub(crate) fn calm() -> Script {
+    let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
+    Script {
+        seed: 1,
+        founders: (0..6).map(|place| (Zone(place % 3 + 1), room(if place < 3 { 0 } else { 2 }))).collect(),
+        cluster_voters: voters.clone(),
+        data_voters: voters,
+        edges: Vec::new(),
+        topology: None,
+        latency: (millis(1), millis(5)),
+        loss_ppm: 0,
+        drift: false,
+        agents: vec![agent(1)],
+        clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
+        old: Nodes(0),
+        directory: false,
+        sessions: MAX_SESSIONS,
+        routes: Vec::new(),
+        mailbox_bytes: MAILBOX_BYTES,
+        steps: Vec::new(),
+        promise: None,
+        regions: Vec::new(),
+    }
+}
+
+/// The room for so many agents.
+#[must_use]
+pub fn room(agents: u32) -> Resources {
+    Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
+}
+
+/// A counter whose data is on n4.
+pub(crate) fn agent(number: u32) -> Spec {
+    Spec {
+        name: format!("counter-{number}"),
+        program: PROGRAM.into(),
+        need: room(1),
+        replicas: 1,
+        data: vec![SOURCE],
+        ..Spec::default()
+    }
+}
+
+/// The same as a relay.
+pub(super) fn relay(number: u32) -> Spec {
+    Spec { name: format!("relay-{number}"), program: RELAY.into(), ..agent(number) }
+}
+
+pub(super) fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    Script { steps: steps.into_iter().collect(), ..calm() }
+}
+
+pub(super) fn millis(count: u64) -> Span {
+    Span::from_millis(count)
+}
+
+fn time(ms: u64) -> Time {
+    Time(0) + millis(ms)
+}
+
+pub(super) fn at(ms: u64, action: Action) -> (When, Action) {
+    (When::At(time(ms)), action)
+}
+
+fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
+    at(ms, Action::Pause { node, lasts: millis(lasts_ms), timers_first: false })
+}
+
+pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: Span) -> Disturbance {
+    Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
+}
+
+pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
+    at(ms, Action::Disturb(fault))
+}
+
+/// Cuts the source from the other nodes, but not from the clients.
+fn cut(ms: u64, traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+    disturb(ms, fault(&[4], OTHERS, traffic, millis(lasts_ms)))
+}
+
+fn lose(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+    disturb(ms, Disturbance { both_ways: false, ..fault(from, to, traffic, millis(lasts_ms)) })
+}
+
+fn delay(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, delay_ms: u64, lasts_ms: u64) -> (When, Action) {
+    disturb(
+        ms,
+        Disturbance { both_ways: false, delay: Some(millis(delay_ms)), ..fault(from, to, traffic, millis(lasts_ms)) },
+    )
+}

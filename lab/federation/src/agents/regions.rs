@@ -1,0 +1,164 @@
+//! How do several regions run under a global group?
+//!
+//! Each is a [`World`] with a checker of its own, and they advance in one order of time. The global world carries all
+//! packets between two levels, and has the clients and the histories of the global agents.
+
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_federation::node::{Global, Message, Node, Reply};
+use quorumscope_federation::types::{AgentId, Life, digest};
+
+use super::machine::Packet;
+use super::world::{Due, OUTSIDE, PATIENCE, REVIEW, World};
+use super::{Invariant, Options, Report, Script};
+
+/// The global world knows node n of region r as r · 10,000 + n. A region knows gateway n as 10,000 + n. The clients of
+/// global agents have numbers above it.
+pub(super) const ABROAD: u32 = 10_000;
+
+/// What a world knows of the other level.
+#[derive(Debug, Default)]
+pub(super) struct Border {
+    /// In a region: the global level.
+    pub global: Option<Global>,
+    /// In the global world: the nodes of all regions, sorted.
+    pub hosts: Vec<NodeId>,
+    /// The packets for the other level: the sender with its life, and the receiver.
+    pub leaving: Vec<((NodeId, Life), NodeId, Packet)>,
+}
+
+fn abroad(level: u32, node: NodeId) -> NodeId {
+    NodeId(level * ABROAD + node.0)
+}
+
+/// The gateway of a region's node. Any other node stands for itself.
+pub(super) fn gateway(node: NodeId) -> NodeId {
+    if node.0 >= ABROAD { NodeId(node.0 / ABROAD) } else { node }
+}
+
+/// Renames the node that a packet names as the leader or the holder.
+fn rename(mut packet: Packet, level: u32) -> Packet {
+    if let Packet::Told(_, Message::Told { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
+    | Packet::Reply(_, _, Reply::Elsewhere(Some(node))) = &mut packet
+    {
+        *node = abroad(level, *node);
+    }
+    packet
+}
+
+impl World {
+    /// Gives a new process its part between the levels.
+    pub fn connect(&self, id: NodeId, node: Node) -> Node {
+        match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
+            (Some(global), _) => node.in_region(global.clone()),
+            (None, Some(region)) => {
+                node.gateway_of(region.cluster_voters.iter().map(|voter| abroad(id.0, *voter)).collect())
+            }
+            (None, None) => node,
+        }
+    }
+
+    /// Whether a region's packet is for the global world.
+    pub fn crosses(&self, to: NodeId, packet: &Packet) -> bool {
+        let for_global_client = matches!(packet, Packet::Reply(client, ..) if client.0 > ABROAD.into());
+        self.border.global.is_some() && (to.0 > ABROAD || for_global_client)
+    }
+
+    pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        let life = self.machine(from).and_then(|machine| machine.node.as_ref()).map(Node::life);
+        self.border.leaving.push(((from, life.unwrap_or_default()), to, packet));
+    }
+}
+
+pub(super) fn run(script: &Script, options: &Options) -> Report {
+    let mut global = World::new(script, options);
+    let voters = |voters: &[NodeId]| voters.iter().map(|voter| abroad(1, *voter)).collect();
+    let region = |(number, region)| {
+        let (cluster_voters, data_voters) = (voters(&script.cluster_voters), voters(&script.data_voters));
+        let mut world = World::new(region, options);
+        world.border.global =
+            Some(Global { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
+        world.endless = true;
+        world
+    };
+    let mut regions: Vec<World> = (1..).zip(&script.regions).map(region).collect();
+    global.endless = true;
+    let mut review = Time(0);
+    while let Some(now) = regions.iter().chain([&global]).filter_map(World::next_time).min() {
+        global.run_until(now);
+        global.now = now;
+        for ((from, _), to, packet) in global.border.leaving.drain(..) {
+            let from = if from == OUTSIDE { from } else { abroad(1, from) };
+            if let Some(region) = regions.get_mut(gateway(to).0 as usize - 1) {
+                region.at(now, Due::Packet(from, NodeId(to.0 % ABROAD), rename(packet, 1)));
+            }
+        }
+        (1..).zip(&mut regions).for_each(|(number, region)| advance(number, region, &mut global));
+        if regions.iter().chain([&global]).any(|world| world.observer.borrow().checker.broken.is_some()) {
+            break;
+        }
+        if now >= review {
+            review = now + REVIEW;
+            if is_over(&mut global, &mut regions) {
+                break;
+            }
+        }
+    }
+    let mut report = global.report();
+    for region in regions.into_iter().map(World::report) {
+        report.violation = report.violation.or(region.violation);
+        report.digest = digest(&(report.digest, region.digest));
+        report.coverage.add(&region.coverage);
+        report.regions.push(region.lines);
+    }
+    report
+}
+
+/// Runs a region up to the global world's time. The global checker learns its epochs and its replies.
+fn advance(number: u32, region: &mut World, global: &mut World) {
+    let applied = region.observer.borrow().checker.cluster.index;
+    region.run_until(global.now);
+    let checker = &region.observer.borrow().checker;
+    if checker.cluster.index > applied {
+        for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
+            if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
+                global.observer.borrow_mut().checker.owns((abroad(number, *host), member.life), *id, agent.epoch);
+            }
+        }
+    }
+    for ((from, life), to, packet) in region.border.leaving.drain(..) {
+        if let Packet::Reply(client, asked, reply) = &packet {
+            global.observer.borrow_mut().checker.replied((abroad(number, from), life), (*client, *asked), reply);
+        }
+        global.send(abroad(number, from), NodeId(to.0 % ABROAD), rename(packet, number));
+    }
+}
+
+/// Whether all worlds have settled. A region without a majority owes nothing, and the global group must give it up.
+fn is_over(global: &mut World, regions: &mut [World]) -> bool {
+    let calm = regions.iter().map(|region| region.calm).fold(global.calm, Time::max);
+    (global.calm, global.border.hosts) = (calm, Vec::new());
+    let (mut steps_left, mut unsettled) = (global.steps.iter().any(Option::is_some), None);
+    for (number, region) in (1..).zip(regions) {
+        region.calm = calm;
+        steps_left |= region.steps.iter().any(Option::is_some);
+        global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| abroad(number, NodeId(node))));
+        if region.is_excused() {
+            global.machine(NodeId(number)).into_iter().for_each(|gateway| gateway.gone = true);
+            continue;
+        }
+        let (above, below) = (&global.observer.borrow().checker.cluster, &region.observer.borrow().checker.cluster);
+        let held = above.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
+        let run = below.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
+        let agree = held.map(|(id, agent)| (id, agent.epoch)).eq(run);
+        let what = region.unsettled().or_else(|| (!agree).then(|| "it runs other agents than it holds".into()));
+        unsettled = unsettled.or(what.map(|what| format!("in region {number}: {what}")));
+    }
+    if steps_left || global.now < calm {
+        return false;
+    }
+    let Some(what) = unsettled.or_else(|| global.unsettled()) else { return true };
+    let is_late = global.now >= calm + PATIENCE;
+    global.observer.borrow_mut().checker.require(!is_late, Invariant::Progress, || what);
+    is_late
+}

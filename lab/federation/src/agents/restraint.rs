@@ -1,0 +1,44 @@
+//! Do moves by choice keep their limits? The checker keeps the times itself.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{NodeId, Wall};
+use quorumscope_federation::cluster::{AGENTS_PER_MOVE, Cluster, REST, Reason, Role, STEADY};
+use quorumscope_federation::types::AgentId;
+
+#[derive(Debug, Default)]
+pub(super) struct Restraint {
+    came_up: BTreeMap<NodeId, Wall>,
+    got_epoch: BTreeMap<AgentId, Wall>,
+}
+
+impl Restraint {
+    /// Takes the states around one entry. Returns the limit that the entry has broken.
+    pub fn applied(&mut self, before: &Cluster, after: &Cluster) -> Option<String> {
+        let now = after.log_time;
+        for (node, member) in &after.members {
+            if !before.is_up(*node) || before.members.get(node).is_some_and(|earlier| earlier.life != member.life) {
+                self.came_up.insert(*node, now);
+            }
+        }
+        let moving = after.agents.values().filter(|agent| agent.moving.is_some()).count();
+        let mut broken = None;
+        for (id, agent) in &after.agents {
+            let earlier = before.agents.get(id).filter(|earlier| earlier.epoch == agent.epoch);
+            if earlier.is_none() {
+                self.got_epoch.insert(*id, now);
+            }
+            let by_choice = agent.moving.is_some_and(|moving| moving.reason == Reason::Balance);
+            let begins = by_choice && earlier.is_none_or(|earlier| earlier.moving.is_none());
+            let Some(target) = agent.nodes(Role::Target).next().filter(|_| begins) else { continue };
+            if self.came_up.get(&target).is_some_and(|since| now < *since + STEADY) {
+                broken = Some(format!("{id} moves to {target}, which has just come up"));
+            } else if self.got_epoch.get(id).is_some_and(|since| now < *since + REST) {
+                broken = Some(format!("{id} moves again without a rest"));
+            } else if moving > (after.agents.len() / AGENTS_PER_MOVE).max(1) {
+                broken = Some(format!("{moving} agents move at once"));
+            }
+        }
+        broken
+    }
+}

@@ -1,0 +1,227 @@
+//! What happens in one simulated run?
+//!
+//! A [`Script`] is plain data. No step needs another one, so any subset of the steps is a script too.
+
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::cluster::{Mode, Spec};
+use quorumscope_federation::node::Step;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::{AgentId, Resources, Zone};
+
+/// The length of a fault that never ends. Its nodes must end up confirmed down.
+pub const FOREVER: Span = Span(u64::MAX);
+
+/// One run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Script {
+    /// It decides all that the script leaves open.
+    pub seed: u64,
+    /// The zone and the capacity of the founders n1, n2, ….
+    pub founders: Vec<(Zone, Resources)>,
+    /// The voters of the cluster group, sorted.
+    pub cluster_voters: Vec<NodeId>,
+    /// The voters of the data group, sorted.
+    pub data_voters: Vec<NodeId>,
+    /// The founders that are edge nodes.
+    pub edges: Vec<NodeId>,
+    /// The topology. `None` chooses by size.
+    pub topology: Option<Topology>,
+    /// Each message takes between these times.
+    pub latency: (Span, Span),
+    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    pub loss_ppm: u32,
+    /// Whether clocks drift as far as the leases allow.
+    pub drift: bool,
+    /// The agents a1, a2, …. They run the program `counter` or `relay`.
+    pub agents: Vec<Spec>,
+    /// Each client's agent, and how many of a million requests are reads.
+    pub clients: Vec<(AgentId, u32)>,
+    /// The nodes whose program knows only the first scheduler, until their [`Action::Upgrade`].
+    pub old: Nodes,
+    /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
+    pub directory: bool,
+    /// The most sessions of one agent.
+    pub sessions: usize,
+    /// A relay, and a text that its clients put before their numbers, such as `"relay-2 counter-1,device "`.
+    pub routes: Vec<(AgentId, String)>,
+    /// In place of [`MAILBOX_BYTES`](quorumscope_federation::data::MAILBOX_BYTES).
+    pub mailbox_bytes: u64,
+    /// The faults and the operator's commands.
+    pub steps: Vec<(When, Action)>,
+    /// What this run promises about the failure detector.
+    pub promise: Option<Promise>,
+    /// With regions this script is that of the global group. Its node n is the gateway of region n, its agents are g1,
+    /// g2, …, and its disturbances treat the nodes of a region like their gateway.
+    pub regions: Vec<Script>,
+}
+
+/// When an action happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// At this time.
+    At(Time),
+    /// This long after a node first begins this step of a move. If the step does not come, at the given time.
+    Step(Step, Span, Time),
+}
+
+/// A promise about a node that is alive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Promise {
+    /// The log never calls it suspect.
+    Unsuspected(NodeId),
+    /// From this time on no node asks for an indirect probe of it.
+    Undoubted(NodeId, Time),
+}
+
+/// A set of the nodes n1 to n63. Bit 0 stands for the clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Nodes(pub u64);
+
+impl Nodes {
+    /// The set of these numbers.
+    #[must_use]
+    pub fn of(numbers: &[u32]) -> Self {
+        Self(numbers.iter().filter_map(|number| 1_u64.checked_shl(*number)).fold(0, |set, bit| set | bit))
+    }
+
+    /// Whether the node is in the set.
+    #[must_use]
+    pub fn contains(self, node: NodeId) -> bool {
+        self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
+    }
+}
+
+/// A set of the zones z0 to z31.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Zones(pub u32);
+
+impl Zones {
+    /// The set of these zones.
+    pub fn of(zones: impl IntoIterator<Item = Zone>) -> Self {
+        Self(zones.into_iter().filter_map(|zone| 1_u32.checked_shl(zone.0)).fold(0, |set, bit| set | bit))
+    }
+
+    /// Whether the zone is in the set.
+    #[must_use]
+    pub fn contains(self, zone: Zone) -> bool {
+        self.0.checked_shr(zone.0).is_some_and(|rest| rest & 1 == 1)
+    }
+
+    /// Its zones, in rising order.
+    pub fn iter(self) -> impl Iterator<Item = Zone> {
+        (0..u32::BITS).map(Zone).filter(move |zone| self.contains(*zone))
+    }
+}
+
+/// A class of messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// In a disturbance: every message. Of a message: none of the other classes.
+    Any,
+    /// Probes and their answers.
+    Probes,
+    /// Commands to the cluster group.
+    Commands,
+    /// Reads of the cluster group, and all its answers and hints.
+    Views,
+    /// Questions to the data group, and its answers.
+    Data,
+    /// In a disturbance: probes, commands and views. A host that loses them can still write.
+    Control,
+}
+
+impl Traffic {
+    /// Whether a disturbance of this class meets a message of that class.
+    pub(super) fn includes(self, message: Self) -> bool {
+        let control = matches!(message, Self::Probes | Self::Commands | Self::Views);
+        self == message || self == Self::Any || self == Self::Control && control
+    }
+}
+
+/// A fault of the network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disturbance {
+    /// The senders.
+    pub from: Nodes,
+    /// The receivers.
+    pub to: Nodes,
+    /// Whether the way back is disturbed too.
+    pub both_ways: bool,
+    /// The disturbed messages.
+    pub traffic: Traffic,
+    /// They take this much longer. With `None` they are lost.
+    pub delay: Option<Span>,
+    /// The length of the fault.
+    pub lasts: Span,
+}
+
+/// What a joining node brings. Only a valid invitation admits it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Invitation {
+    /// A token and its secret.
+    Valid,
+    /// It has only seen the token, and lacks the secret.
+    Stolen,
+    /// The token has expired.
+    Expired,
+    /// The node has signed the token itself.
+    Forged,
+    /// The token names another cluster.
+    Foreign,
+}
+
+/// A fault, or a command of the operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// A node loses its memory, and starts again after this time.
+    Crash(NodeId, Span),
+    /// A crashed node starts again now.
+    Restart(NodeId),
+    /// No message passes between these zones and the others, until [`Action::Heal`]. Clients reach all zones.
+    Cut(Zones),
+    /// Every [`Action::Cut`] ends.
+    Heal,
+    /// The operator starts one more counter. It gets a client that writes and one that reads.
+    Start {
+        /// The number of its copies.
+        replicas: u8,
+        /// The zone that it prefers.
+        zone: Option<Zone>,
+    },
+    /// A node does not run for a time. Its messages wait.
+    Pause {
+        /// The node.
+        node: NodeId,
+        /// The length of the pause.
+        lasts: Span,
+        /// Whether its timers then run before those messages.
+        timers_first: bool,
+    },
+    /// The network loses or delays messages.
+    Disturb(Disturbance),
+    /// A node's wall clock jumps by this many milliseconds.
+    Jump(NodeId, i32),
+    /// The operator moves an agent, to this node or to the scheduler's choice.
+    Migrate(AgentId, Option<NodeId>, Mode),
+    /// The operator aborts an agent's move.
+    Abort(AgentId),
+    /// The operator shuts a node out.
+    Quarantine(NodeId),
+    /// A new node asks to join with a token of the first member that may invite.
+    Join(Invitation),
+    /// The operator ends an agent.
+    End(AgentId),
+    /// The operator takes a node out.
+    Leave(NodeId),
+    /// A node restarts at once, with the latest program.
+    Upgrade(NodeId),
+    /// All wall clocks advance by this much. It stands for a long calm time.
+    Skip(Span),
+    /// The operator gives a node a vote.
+    Promote(NodeId),
+    /// The operator takes a node's vote.
+    Demote(NodeId),
+    /// A node that has been up loses its disk, and starts again with a newly formatted one. It stays off if a majority
+    /// of the founders would then have empty disks.
+    LoseDisk(NodeId),
+}

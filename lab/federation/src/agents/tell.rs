@@ -1,0 +1,103 @@
+//! How does a run read as a time line?
+
+use core::fmt::{self, Display, Formatter};
+
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_federation::cluster::{Decision, Mode, Refusal};
+use quorumscope_federation::node::Event;
+
+use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Traffic};
+
+/// One line of a time line. A placement takes a further line for each node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Line {
+    /// A step of the script.
+    Did(Action),
+    /// A decision of the cluster group.
+    Decided(Decision),
+    /// An event of a node.
+    Node(NodeId, Event),
+    /// The answer to a command of the operator.
+    Refused(Refusal),
+}
+
+impl Display for Line {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Did(action) => write!(f, "script  {action}"),
+            Self::Decided(decision) => write!(f, "log     {decision}"),
+            Self::Node(node, event) => write!(f, "{:<7} {event}", node.to_string()),
+            Self::Refused(refusal) => write!(f, "log     refuses the operator: {refusal}"),
+        }
+    }
+}
+
+fn length(span: Span) -> String {
+    if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
+}
+
+impl Display for Action {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Crash(node, lasts) => write!(f, "{node} crashes for {}", length(lasts)),
+            Self::Restart(node) => write!(f, "{node} starts again"),
+            Self::Cut(zones) => {
+                let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
+                write!(f, "the network cuts {} off from the other zones", names.join(" and "))
+            }
+            Self::Heal => f.write_str("the network heals"),
+            Self::Start { .. } => f.write_str("the operator starts an agent"),
+            Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),
+            Self::Disturb(fault) => fault.fmt(f),
+            Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
+            Self::Migrate(agent, to, mode) => {
+                let target = to.map_or("the best node".into(), |node| node.to_string());
+                write!(
+                    f,
+                    "the operator moves {agent} to {target}, {}",
+                    if mode == Mode::Live { "live" } else { "stop-start" }
+                )
+            }
+            Self::Abort(agent) => write!(f, "the operator aborts the move of {agent}"),
+            Self::Quarantine(node) => write!(f, "the operator puts {node} in quarantine"),
+            Self::Join(invitation) => f.write_str(match invitation {
+                Invitation::Valid => "a new node asks to join",
+                Invitation::Stolen => "a new node asks to join, with a token whose secret it lacks",
+                Invitation::Expired => "a new node asks to join, with an old token",
+                Invitation::Forged => "a new node asks to join, with a token that it has signed itself",
+                Invitation::Foreign => "a new node asks to join, with a token of another cluster",
+            }),
+            Self::End(agent) => write!(f, "the operator ends {agent}"),
+            Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
+            Self::Promote(node) => write!(f, "the operator promotes {node}"),
+            Self::Demote(node) => write!(f, "the operator demotes {node}"),
+            Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
+            Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
+            Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
+        }
+    }
+}
+
+impl Display for Disturbance {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let what = match self.traffic {
+            Traffic::Any => "all messages",
+            Traffic::Probes => "probes",
+            Traffic::Commands => "commands to the cluster group",
+            Traffic::Views => "views and hints",
+            Traffic::Data => "records, loads and their answers",
+            Traffic::Control => "probes, views and commands to the cluster group",
+        };
+        let fate = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", length(delay)));
+        let (first, second) = if self.both_ways { ("between", "and") } else { ("from", "to") };
+        write!(f, "{what} {first} {} {second} {} {fate}, for {}", self.from, self.to, length(self.lasts))
+    }
+}
+
+impl Display for Nodes {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let name = |node: NodeId| if node.0 == 0 { "clients".into() } else { node.to_string() };
+        let names: Vec<String> = (0..64).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
+        write!(f, "{{{}}}", names.join(" "))
+    }
+}

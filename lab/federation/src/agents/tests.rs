@@ -1,0 +1,129 @@
+//! Whole runs: the witnesses, a small sweep, and moves whose ends are killed.
+
+use quorumscope_federation::agent::Wasm;
+use quorumscope_federation::rules::Rule;
+
+use super::*;
+use crate::{golden, sweep};
+
+fn without(rule: Rule) -> Options {
+    Options { rules: Rules::default().without(rule), ..Options::default() }
+}
+
+fn passes(script: &Script, replay: &str) -> Report {
+    let report = run(script, &Options::default());
+    assert_eq!(report.violation, None, "replay: quorumscope federation run {replay}");
+    report
+}
+
+fn line(name: &str, report: &Report) -> String {
+    golden::line(name, report.digest, report.coverage.events, report.ended)
+}
+
+#[test]
+fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
+    let mut lines = String::new();
+    for rule in Rule::ALL {
+        let (script, invariant) = named::witness(*rule);
+        lines += &line(rule.name(), &passes(&script, rule.name()));
+        let report = run(&script, &without(*rule));
+        lines += &line(&format!("without-{rule}"), &report);
+        let broken = report.violation.map(|violation| violation.invariant);
+        assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --without {rule}");
+    }
+    golden::check("federation-witnesses", &lines);
+}
+
+#[test]
+fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
+    let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    let regions = golden::seeds(4)
+        .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--regions --seed {seed}"))));
+    let (mut coverage, mut lines) = (Coverage::default(), String::new());
+    for (kind, seed, report) in heavy.chain(regions) {
+        coverage.add(&report.coverage);
+        lines += &line(&format!("{kind}-{seed}"), &report);
+    }
+    golden::check("federation", &lines);
+    assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+}
+
+#[test]
+fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
+    let mut coverage = Coverage::default();
+    for (case, kills) in (1..).zip(draw::kills()) {
+        let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
+        assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
+        coverage.add(&one);
+    }
+    assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
+}
+
+#[test]
+fn the_webassembly_programs_and_a_time_line_change_nothing_in_a_run() {
+    for script in ["host-lost", "no-circular-wait"].map(|name| named::script(name).unwrap()) {
+        let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
+        assert!(told.coverage.records > 10);
+        assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
+    }
+}
+
+#[test]
+fn the_time_line_of_each_example_says_why_the_agent_went_where() {
+    let reasons = [
+        "n4 is not up",
+        "a1 goes to n5 in epoch 2: its standby is there",
+        "n4 has a copy already",
+        "the target is lost",
+        "n4 has left",
+        "the data group knows that a1 has ended",
+        "a1 moves by choice: another node scores 1000 more",
+        "n2 has left",
+        "g1 goes to n2 in epoch 2",
+    ];
+    for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
+        let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });
+        assert_eq!(report.violation, None);
+        assert!(report.lines.iter().any(|(_, line)| line.to_string().contains(reason)), "{name}");
+    }
+}
+
+#[test]
+fn shrinking_keeps_only_the_step_that_matters() {
+    let (needed, mut padded) = (named::witness(Rule::RestartNewEpoch).0, named::witness(Rule::TokenProof).0);
+    padded.steps.extend(&needed.steps);
+    assert_eq!(shrink(padded, &without(Rule::RestartNewEpoch)), needed);
+}
+
+#[test]
+fn a_device_gets_its_effects_after_all_founders_have_lost_their_votes() {
+    passes(&draw::heavy(6_200), "--seed 6200");
+}
+
+#[test]
+fn a_leader_in_quarantine_still_finds_a_dead_node() {
+    use quorumscope_core::types::{NodeId, Span};
+    use script::{Action, FOREVER, When};
+    // One of the three leads.
+    for voter in [1, 2, 3].map(NodeId) {
+        let steps = [
+            (2, Action::Quarantine(voter)),
+            (6, Action::Crash(named::SOURCE, Span::from_millis(100))),
+            (8, Action::Crash(named::SOURCE, FOREVER)),
+        ];
+        let steps = steps.map(|(seconds, action)| (When::At(Time(0) + Span::from_secs(seconds)), action)).into();
+        assert_eq!(run(&Script { steps, ..named::calm() }, &Options::default()).violation, None, "{voter}");
+    }
+}
+
+#[test]
+fn a_region_that_is_cut_off_keeps_its_own_agents_and_another_region_takes_the_global_one() {
+    let report = run(&named::script("split-region").unwrap(), &Options { tell: true, ..Options::default() });
+    let during_cut = |region: usize| {
+        let lines = report.regions[region].iter().filter(|(time, _)| (3_000_000..9_000_000).contains(&time.0));
+        lines.map(|(_, line)| line.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(during_cut(0), [""; 0], "no suspicion and no new epoch");
+    assert!(during_cut(1).iter().any(|line| line.contains("serves g1 in epoch 2.1")), "{:?}", during_cut(1));
+    assert!(report.coverage.stale_reads > 0);
+}

@@ -1,0 +1,105 @@
+//! Changes of the voters in a simulated run: the drawn steps, the written scripts, and what the checker requires.
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_federation::node::Group;
+
+use super::check::{Checker, Invariant};
+use super::draw::Dice;
+use super::named::{SOURCE, TARGET, at, disturb, fault, millis, with};
+use super::script::{Action, FOREVER, Script, Traffic, When};
+
+const SPARE: NodeId = NodeId(6);
+
+/// In one script of four the operator replaces a voter that has lost its disk. In another the voters change at random.
+pub(super) fn add_changes(mut script: Script) -> Script {
+    let mut dice = Dice(Rng::new(script.seed, 11));
+    let (nodes, voters) = (script.founders.len() as u32, script.cluster_voters.len() as u32);
+    let (mut actions, kind) = (Vec::new(), dice.number(1, 4));
+    // The log cannot foresee a lost disk, nor does it know that the two groups may begin with different voters. A
+    // further quarantine could cost such a run its majority.
+    let mut quarantines = 0..[0, usize::MAX, 1, 1][kind as usize - 1];
+    script.steps.retain(|(_, action)| !matches!(action, Action::Quarantine(_)) || quarantines.next().is_some());
+    match kind {
+        1 => {
+            let (lost, new) = (NodeId(dice.number(1, voters)), NodeId(dice.number(voters + 1, nodes + 1)));
+            actions.extend([Action::LoseDisk(lost), Action::Promote(new), Action::Demote(lost), Action::Leave(lost)]);
+            actions.swap(1, dice.number(1, 2) as usize);
+        }
+        2 => actions.extend((0..dice.number(2, 7)).map(|_| match dice.number(1, 7) {
+            1..=3 => Action::Promote(NodeId(dice.number(1, nodes + 1))),
+            4..=6 => Action::Demote(NodeId(dice.number(1, nodes))),
+            _ => Action::Quarantine(NodeId(dice.number(2, nodes))),
+        })),
+        _ => return script,
+    }
+    let mut time = Time(0) + Span::from_secs(2);
+    for action in actions {
+        time = time + if dice.one_in(3) { dice.millis(0, 300) } else { dice.millis(300, 4_000) };
+        script.steps.push((When::At(time), action));
+    }
+    // n1 issues the tokens.
+    script.steps.retain(|(_, action)| *action != Action::Leave(NodeId(1)));
+    Script { data_voters: script.cluster_voters.clone(), ..script }
+}
+
+/// n2 loses its disk, and n6 takes its place. Then the cluster survives the loss of n1.
+pub(super) fn voter_replaced() -> Script {
+    with([
+        at(2_000, Action::LoseDisk(NodeId(2))),
+        at(4_000, Action::Promote(SPARE)),
+        at(5_000, Action::Demote(NodeId(2))),
+        at(6_000, Action::Leave(NodeId(2))),
+        at(7_000, Action::Crash(NodeId(1), FOREVER)),
+    ])
+}
+
+/// n3 is dead, and the operator takes the vote from n2.
+pub(super) fn demotion_beside_a_dead_voter() -> Script {
+    with([at(2_000, Action::Crash(NodeId(3), FOREVER)), at(6_000, Action::Demote(NodeId(2)))])
+}
+
+/// n6 gets a vote. Then the voters restart, three times, and hear no announcement for a while.
+pub(super) fn restarts_after_a_promotion() -> Script {
+    let restart = |ms| {
+        let crashes = [1, 2, 3, 6].map(|node| at(ms, Action::Crash(NodeId(node), millis(100))));
+        crashes.into_iter().chain([disturb(ms, fault(&[1, 2, 3, 6], &[1, 2, 3, 6], Traffic::Views, millis(1_500)))])
+    };
+    with([4_000, 6_000, 8_000].into_iter().flat_map(restart).chain([at(2_000, Action::Promote(SPARE))]))
+}
+
+/// n5 and n6 replace all founders. Then the host restarts, and knows only those.
+pub(super) fn all_voters_replaced() -> Script {
+    let promoted = [TARGET, SPARE].map(|node| at(2_000, Action::Promote(node)));
+    let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
+    with(demoted.chain(promoted).chain([at(10_000, Action::Crash(SOURCE, millis(100)))]))
+}
+
+/// n2 loses its disk, and hears a leader before its `Up` is answered.
+pub(super) fn disk_lost() -> Script {
+    with([
+        at(3_000, Action::LoseDisk(NodeId(2))),
+        disturb(3_000, fault(&[2], &[1, 3], Traffic::Commands, millis(2_000))),
+    ])
+}
+
+impl Checker {
+    /// A group's first replica has applied an entry. Outside a change, each group must have the decided voters.
+    pub fn check_members(&mut self, group: Group, entry: &Entry) {
+        if entry.kind == EntryKind::Configuration {
+            self.members[group as usize] = Membership::decode(&entry.payload);
+        }
+        let voters = &self.cluster.voters;
+        if voters.index == LogIndex::ZERO || voters.are_changing() {
+            return;
+        }
+        let decided = Membership::of(voters.wanted());
+        let other = self.members.iter().flatten().find(|members| **members != decided).cloned();
+        self.require(other.is_none(), Invariant::Voters, || {
+            let names: Vec<String> = other.unwrap_or_default().members().map(|node| node.to_string()).collect();
+            format!("a group has the members {}", names.join(" "))
+        });
+    }
+}

@@ -1,0 +1,52 @@
+//! Which scenarios come with the page?
+
+use quorumscope_federation::rules::Rule;
+use quorumscope_federation::shard;
+
+use crate::agents::named;
+
+/// The name in a link, and the scenario, of each lesson.
+pub const LESSONS: [(&str, &str); 4] = [
+    ("declared-dead", include_str!("../../lessons/declared-dead.toml")),
+    ("agent-moved", include_str!("../../lessons/agent-moved.toml")),
+    ("split-region", include_str!("../../lessons/split-region.toml")),
+    ("bad-update", include_str!("../../lessons/bad-update.toml")),
+];
+
+/// Three groups of sharded keys, without any step.
+pub const SHARDS: &str = "name = \"Keys in many groups\"\nseed = 1\n\n[shards]\ngroups = 3\n";
+
+/// A cluster of this size without any step. A quarter of its nodes are edge nodes.
+#[must_use]
+pub fn sandbox(nodes: u32) -> String {
+    let (zones, regions) = match nodes {
+        0..50 => (3, ""),
+        50.. => (5, "regions = [[\"z1\", \"z2\", \"z3\"], [\"z4\", \"z5\"]]\n"),
+    };
+    let edges = nodes / 4 / zones * zones;
+    let mut text = format!(
+        "name = \"Agents that survive their machines\"\nseed = 1\nnodes = {nodes}\nzones = {zones}\n{regions}\
+         voters = {zones}\nedges = {edges}\n"
+    );
+    for agent in 0..(nodes / 4).clamp(3, 15) {
+        let replicas = if agent % 3 == 1 { "replicas = 2\n" } else { "" };
+        let kind = if agent % 3 == 2 && edges > 0 { "kind = \"edge\"\n" } else { "" };
+        text += &format!("\n[[agent]]\nzone = \"z{}\"\n{replicas}{kind}", agent % zones + 1);
+    }
+    text
+}
+
+/// The rules whose witness has one cluster of counters. The map cannot show a global group or effects.
+pub fn rules() -> impl Iterator<Item = &'static Rule> {
+    Rule::ALL.iter().filter(|rule| {
+        let (script, _) = named::witness(**rule);
+        script.regions.is_empty() && script.routes.is_empty()
+    })
+}
+
+/// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.
+#[must_use]
+pub fn witness(rule: &str) -> String {
+    let table = if shard::Rule::ALL.iter().any(|it| it.name() == rule) { "[shards]" } else { "until = \"105s\"" };
+    format!("name = \"Without {rule}\"\nwithout = [\"{rule}\"]\n{table}\nscript = \"{rule}\"\n")
+}

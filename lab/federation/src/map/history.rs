@@ -1,0 +1,368 @@
+//! How did the present come about?
+//!
+//! A `History` folds the time line into a log, each agent's latest move or recovery, and the reasons for its place.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::cluster::{Choice, Decision, Fact, Mode, Role};
+use quorumscope_federation::node::{Event, Group, Step};
+use quorumscope_federation::scheduler::Explanation;
+use quorumscope_federation::types::{AgentId, Seq};
+use serde::Serialize;
+
+use crate::agents::script::{Action, FOREVER};
+use crate::agents::{Line, Live};
+use crate::map::millis;
+
+const RECOVERY: [&str; 5] = ["suspend", "confirm", "reassign", "recover", "resume"];
+/// A procedure whose next step takes longer than this is waiting, which needs no slow motion.
+const HURRY_MS: u32 = 120;
+/// An explanation shows the scores of so many nodes.
+const MAX_SCORES: usize = 5;
+
+/// One sentence of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Entry {
+    /// When it happened.
+    pub time: u32,
+    /// `action`, `decision` of the cluster group, `refusal` of an action, or `event` of a node.
+    pub kind: &'static str,
+    /// The sentence.
+    pub text: String,
+}
+
+/// A move or a recovery.
+#[derive(Clone, Debug, Serialize)]
+pub struct Procedure {
+    /// The agent's number.
+    pub agent: u64,
+    /// `live`, `stop-start` or `recovery`.
+    pub kind: &'static str,
+    /// The old host.
+    pub from: u32,
+    /// The new host, once it is chosen.
+    pub to: Option<u32>,
+    /// The steps in their usual order, each with the time at which it was reached.
+    pub steps: Vec<(String, Option<u32>)>,
+    /// `done`, `aborted`, `refuted` or `lost`, once it has ended.
+    pub outcome: Option<&'static str>,
+    /// The time of its latest progress.
+    pub changed: u32,
+    /// The decisions that have led here.
+    #[serde(skip)]
+    story: Vec<Entry>,
+    /// The record after which the new host serves.
+    #[serde(skip)]
+    serves_after: Option<Seq>,
+}
+
+/// The reasons for an agent's place.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Why {
+    /// The decision that chose its host, or found none.
+    pub here: Option<Entry>,
+    /// How the scheduler judged the nodes when this host got its copy. `None` if the operator named the host.
+    pub judgement: Option<Judgement>,
+    /// The decisions that led to its last change of host.
+    pub moved: Vec<Entry>,
+}
+
+/// The scheduler's view of all nodes at one placement.
+#[derive(Clone, Debug, Serialize)]
+pub struct Judgement {
+    /// The best nodes, each with its scores for data, zone, affinity and load, and the copies in its zone.
+    pub scores: Vec<(u32, [u32; 5])>,
+    /// The number of further nodes that fit.
+    pub others: usize,
+    /// Each reason why nodes did not fit, with those nodes.
+    pub filtered: Vec<(String, Vec<u32>)>,
+}
+
+impl From<&Explanation> for Judgement {
+    fn from(Explanation { ranked, filtered }: &Explanation) -> Self {
+        let mut reasons: BTreeMap<_, Vec<u32>> = BTreeMap::new();
+        filtered.iter().for_each(|(node, reason)| reasons.entry(*reason).or_default().push(node.0));
+        let best = ranked.iter().take(MAX_SCORES);
+        Self {
+            scores: best
+                .map(|(node, it)| (node.0, [it.data, it.zone, it.affinity, it.load, it.copies_in_zone]))
+                .collect(),
+            others: ranked.len().saturating_sub(MAX_SCORES),
+            filtered: reasons.into_iter().map(|(reason, nodes)| (reason.to_string(), nodes)).collect(),
+        }
+    }
+}
+
+impl Procedure {
+    fn new(agent: AgentId, from: NodeId, mode: Option<Mode>, now: u32) -> Self {
+        let mut order = Step::ALL;
+        if mode == Some(Mode::Live) {
+            order[..3].rotate_left(1);
+        }
+        let (kind, steps) = match mode {
+            Some(Mode::Live) => ("live", order.map(|step| (step.to_string(), None)).into()),
+            Some(Mode::StopStart) => ("stop-start", order.map(|step| (step.to_string(), None)).into()),
+            None => ("recovery", RECOVERY.map(|step| (step.into(), None)).into()),
+        };
+        let (agent, from) = (agent.0, from.0);
+        Self { agent, kind, from, to: None, steps, outcome: None, changed: now, story: Vec::new(), serves_after: None }
+    }
+
+    pub(crate) fn is_hurried(&self, now: u32) -> bool {
+        self.outcome.is_none() && self.to.is_some() && now - self.changed < HURRY_MS
+    }
+
+    fn reach(&mut self, step: &str, now: u32) {
+        if let Some((_, time)) = self.steps.iter_mut().find(|(name, _)| name == step) {
+            (*time, self.changed) = (Some(now), now);
+        }
+    }
+
+    fn end(&mut self, outcome: &'static str, now: u32) {
+        (self.outcome, self.changed) = (Some(outcome), now);
+    }
+}
+
+/// All that is remembered of one agent.
+#[derive(Debug, Default)]
+struct Track {
+    /// Its holder, or its last one while it is pending.
+    host: Option<NodeId>,
+    /// The decision that calls for its next move.
+    cause: Option<Entry>,
+    moving: Option<Procedure>,
+    recovery: Option<Procedure>,
+    /// Why each node got its latest copy.
+    judgements: BTreeMap<NodeId, Judgement>,
+    why: Why,
+}
+
+fn open(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
+    procedure.as_mut().filter(|it| it.outcome.is_none())
+}
+
+impl Track {
+    /// The open recovery from the present host. It begins now if there is none.
+    fn recovery(&mut self, agent: AgentId, now: u32) -> Option<&mut Procedure> {
+        let host = self.host?;
+        if open(&mut self.recovery).is_none_or(|it| it.to.is_some()) {
+            self.recovery = Some(Procedure::new(agent, host, None, now));
+        }
+        self.recovery.as_mut()
+    }
+
+    fn arrive(&mut self, node: NodeId, entry: &Entry, story: Option<Vec<Entry>>) {
+        if self.host.replace(node).is_some_and(|old| old != node) {
+            self.why.moved = story.unwrap_or_default();
+        }
+        (self.why.here, self.why.judgement) = (Some(entry.clone()), self.judgements.get(&node).cloned());
+    }
+
+    /// The log says something about a node's health.
+    fn on_health(&mut self, agent: AgentId, node: NodeId, decision: &Decision, entry: &Entry) {
+        let is_gone = matches!(decision, Decision::Confirmed(_) | Decision::Resigned(_) | Decision::Up(..));
+        // A source that dies after the fourth step has nothing left to delete.
+        if let Some(moving) =
+            open(&mut self.moving).filter(|it| is_gone && it.from == node.0 && self.host != Some(node))
+        {
+            moving.end("done", entry.time);
+        }
+        let is_pending = self.recovery.as_ref().is_some_and(|it| it.to.is_none() && it.steps[1].1.is_some());
+        if self.host != Some(node) || is_pending {
+            return;
+        }
+        let Some(recovery) = self.recovery(agent, entry.time) else { return };
+        recovery.story.push(entry.clone());
+        match decision {
+            Decision::Refuted(_) => recovery.end("refuted", entry.time),
+            // A restart proves as much as the wait does.
+            _ if is_gone => recovery.reach("confirm", entry.time),
+            _ => recovery.reach("suspend", entry.time),
+        }
+    }
+
+    fn on_placed(&mut self, (agent, node, role): (AgentId, NodeId, Role), mode: Option<Mode>, entry: &Entry) {
+        if role == Role::Target {
+            let story = self.cause.take().into_iter().chain([entry.clone()]).collect();
+            let begin = |from| Procedure::new(agent, from, mode.or(Some(Mode::Live)), entry.time);
+            self.moving = self.host.map(|from| Procedure { to: Some(node.0), story, ..begin(from) });
+        } else if role == Role::Holder {
+            open(&mut self.moving).into_iter().for_each(|moving| moving.end("lost", entry.time));
+            let story = self.recovery(agent, entry.time).map(|recovery| {
+                recovery.to = Some(node.0);
+                recovery.reach("reassign", entry.time);
+                recovery.story.push(entry.clone());
+                recovery.story.clone()
+            });
+            self.arrive(node, entry, story);
+        }
+    }
+
+    fn on_resumed(&mut self, node: NodeId, entry: &Entry) {
+        // The source was suspect, but it had stopped serving already.
+        self.recovery.take_if(|it| it.outcome.is_none());
+        let begun = self.moving.as_ref().map(|it| it.story.clone()).unwrap_or_default();
+        let choice = begun.last().unwrap_or(entry).clone();
+        self.arrive(node, &choice, Some(begun.into_iter().chain([entry.clone()]).collect()));
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// The log leaves out the start of the cluster, except where the agents go.
+    start: u32,
+    folded: usize,
+    log: Vec<Entry>,
+    leaders: [Option<NodeId>; 2],
+    tracks: BTreeMap<AgentId, Track>,
+}
+
+impl History {
+    pub fn new(start: u32) -> Self {
+        Self { start, ..Self::default() }
+    }
+
+    pub fn unread(&self) -> usize {
+        self.log.len()
+    }
+
+    pub fn take_log(&mut self) -> Vec<Entry> {
+        core::mem::take(&mut self.log)
+    }
+
+    pub fn procedures(&self) -> impl Iterator<Item = &Procedure> {
+        self.tracks.values().flat_map(|track| track.moving.iter().chain(&track.recovery))
+    }
+
+    pub fn why(&self, agent: AgentId) -> Option<&Why> {
+        self.tracks.get(&agent).map(|track| &track.why)
+    }
+
+    /// Folds what has happened since the last call.
+    pub fn follow(&mut self, live: &Live) {
+        let now = millis(live.now());
+        for (_, line) in live.lines().iter().skip(self.folded) {
+            let entry = entry(now, line);
+            let is_news = match line {
+                Line::Decided(decision) => {
+                    self.on_decision(decision, &entry, live);
+                    now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
+                }
+                Line::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
+                Line::Did(_) | Line::Refused(_) => true,
+            };
+            self.log.extend(is_news.then_some(entry));
+        }
+        self.folded = live.lines().len();
+
+        for (known, (group, name)) in self.leaders.iter_mut().zip([(Group::Cluster, "cluster"), (Group::Data, "data")])
+        {
+            let leader = live.leader(group);
+            if let Some(node) = leader.filter(|_| leader != *known) {
+                self.log.push(Entry { time: now, kind: "event", text: format!("{node} leads the {name} group") });
+            }
+            *known = leader;
+        }
+        for (agent, track) in &mut self.tracks {
+            if let Some(recovery) = open(&mut track.recovery)
+                && let Some(before) = recovery.serves_after
+                && live.latest(*agent).is_some_and(|(seq, _)| seq > before)
+            {
+                recovery.reach("resume", now);
+                recovery.end("done", now);
+                self.log.push(Entry { time: now, kind: "event", text: format!("{agent} accepts writes again") });
+            }
+        }
+    }
+
+    fn on_decision(&mut self, decision: &Decision, entry: &Entry, live: &Live) {
+        let mut on_health = |node: NodeId| {
+            self.tracks.iter_mut().for_each(|(agent, track)| track.on_health(*agent, node, decision, entry));
+        };
+        match decision {
+            Decision::Suspected(verdict) => on_health(verdict.node),
+            Decision::Up(node, _)
+            | Decision::Quarantined(node)
+            | Decision::Refuted(node)
+            | Decision::Resigned(node)
+            | Decision::Confirmed(node) => {
+                on_health(*node);
+            }
+            Decision::Placed { agent, node, role, choice, .. } => {
+                let track = self.tracks.entry(*agent).or_default();
+                match choice {
+                    Choice::Scheduled(Some(explanation)) => drop(track.judgements.insert(*node, explanation.into())),
+                    Choice::Promoted(_) => {}
+                    _ => drop(track.judgements.remove(node)),
+                }
+                let mode = live.cluster().agents.get(agent).and_then(|agent| Some(agent.moving?.mode));
+                track.on_placed((*agent, *node, *role), mode, entry);
+            }
+            Decision::Pending(agent, explanation) => {
+                let why = &mut self.tracks.entry(*agent).or_default().why;
+                (why.here, why.judgement) = (Some(entry.clone()), explanation.as_ref().map(Judgement::from));
+            }
+            Decision::Resumed(node, agent, _) => self.tracks.entry(*agent).or_default().on_resumed(*node, entry),
+            Decision::Aborted(agent, ..) => {
+                self.moving(*agent).into_iter().for_each(|it| it.end("aborted", entry.time))
+            }
+            Decision::Reported(node, agent, Fact::Cleaned(_)) => {
+                self.moving(*agent)
+                    .filter(|it| it.from == node.0)
+                    .into_iter()
+                    .for_each(|it| it.end("done", entry.time));
+            }
+            Decision::Ended(agent) => drop(self.tracks.remove(agent)),
+            Decision::Rebalanced(agent, _) => self.tracks.entry(*agent).or_default().cause = Some(entry.clone()),
+            Decision::Departed(node, _) => {
+                let hosted = self.tracks.values_mut().filter(|track| track.host == Some(*node));
+                hosted.for_each(|track| track.cause = Some(entry.clone()));
+            }
+            Decision::Joined(_)
+            | Decision::Vote(..)
+            | Decision::Reported(..)
+            | Decision::Done(_)
+            | Decision::Upgraded(_) => {}
+            // The map shows one cluster.
+            Decision::Adopted(..) | Decision::Released(_) => {}
+        }
+    }
+
+    /// Returns whether the event belongs in the log.
+    fn on_event(&mut self, node: NodeId, event: &Event, now: u32) -> bool {
+        match event {
+            // Each watcher has a verdict. The suspicion quotes the one that counted.
+            Event::Judged(_) | Event::Heard(_) => return false,
+            Event::Began(agent, step) => {
+                self.moving(*agent).into_iter().for_each(|it| it.reach(&step.to_string(), now))
+            }
+            Event::Serving(agent, _, seq) => {
+                let recovery = self.tracks.get_mut(agent).and_then(|track| open(&mut track.recovery));
+                if let Some(recovery) = recovery.filter(|it| it.to == Some(node.0)) {
+                    recovery.reach("recover", now);
+                    recovery.serves_after = Some(*seq);
+                }
+            }
+            Event::FoundDead | Event::Stranded | Event::Refused(_) | Event::Fenced(..) => {}
+        }
+        true
+    }
+
+    fn moving(&mut self, agent: AgentId) -> Option<&mut Procedure> {
+        open(&mut self.tracks.get_mut(&agent)?.moving)
+    }
+}
+
+/// The scores of a placement are not part of its sentence.
+fn entry(time: u32, line: &Line) -> Entry {
+    let (kind, text) = match line {
+        // A later step may restart it.
+        Line::Did(Action::Crash(node, FOREVER)) => ("action", format!("{node} loses power")),
+        Line::Did(action) => ("action", action.to_string()),
+        Line::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
+        Line::Node(node, event) => ("event", format!("{node} {event}")),
+        Line::Refused(refusal) => ("refusal", format!("the cluster refuses: {refusal}")),
+    };
+    Entry { time, kind, text }
+}

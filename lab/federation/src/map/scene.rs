@@ -1,0 +1,241 @@
+//! What is there to draw? Nodes, zones and agents are named by their numbers, which count from 1.
+
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_federation::cluster::{Agent, Role};
+use quorumscope_federation::detector::Phi;
+use quorumscope_federation::node::Group;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::{AgentId, Kind};
+use serde::Serialize;
+
+use crate::agents::script::Zones;
+use crate::agents::{Live, Service, named};
+use crate::map::history::{Entry, History, Procedure};
+use crate::map::millis;
+use crate::scenario::{Player, Scenario, Status};
+
+/// What does not change during a run.
+#[derive(Debug, Default, Serialize)]
+pub struct Setup<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) about: &'a str,
+    /// As text, because JavaScript's numbers have 53 bits.
+    pub(crate) seed: String,
+    /// The time at which the page begins to show the run.
+    pub start: u32,
+    /// Whether its frames are those of [`crate::map::shards`].
+    pub(crate) shards: bool,
+    pub(crate) regions: Vec<Vec<u32>>,
+    pub(crate) without: Vec<&'static str>,
+    pub(crate) expectations: Vec<String>,
+    pub(crate) questions: Vec<Question<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Question<'a> {
+    at: u32,
+    /// The last time at which a choice can come true.
+    by: u32,
+    text: &'a str,
+    ask: &'a str,
+    choices: Vec<&'a str>,
+    why: &'a str,
+}
+
+/// Where the nodes stand and who probes whom. It changes seldom.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Layout {
+    sites: Vec<Site>,
+    /// The watcher and the watched node.
+    links: Vec<(u32, u32)>,
+    cuts: Vec<Vec<u32>>,
+    topology: &'static str,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct Site {
+    zone: u32,
+    kind: &'static str,
+    /// The number of copies that fit.
+    room: u32,
+}
+
+/// One instant.
+#[derive(Debug, Serialize)]
+pub struct Frame<'a> {
+    pub(crate) time: u32,
+    /// The end of the scenario. The run goes on after it.
+    pub(crate) end: u32,
+    pub(crate) over: bool,
+    /// Whether a procedure is taking steps that are too quick to follow.
+    pub(crate) hurried: bool,
+    pub(crate) layout: Option<&'a Layout>,
+    /// The leaders of the cluster group and of the data group.
+    pub(crate) leaders: [Option<u32>; 2],
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) agents: Vec<AgentView>,
+    pub(crate) procedures: Vec<&'a Procedure>,
+    pub(crate) log: Vec<Entry>,
+    /// The broken invariant, and what happened.
+    pub(crate) violation: Option<(String, String)>,
+    /// For each expectation: whether it was met, once that is known.
+    pub(crate) met: Vec<Option<bool>>,
+    /// For each question: the choice that came true first.
+    pub(crate) answers: Vec<Option<usize>>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Node {
+    pub status: Status,
+    /// `on`, `paused` or `off`. The log does not know this.
+    pub power: &'static str,
+    /// The watcher, and its φ in tenths.
+    pub phi: Option<(u32, u16)>,
+    /// What is left of its lease.
+    pub lease: u32,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct AgentView {
+    id: u64,
+    epoch: u64,
+    /// The counter's value in the data group.
+    count: u64,
+    /// The node and the role of each copy.
+    copies: Vec<(u32, &'static str)>,
+    writes: Option<Service>,
+    reads: Option<Service>,
+}
+
+/// By this time the nodes are up and the agents serve. Nodes of a large cluster take longer.
+pub(crate) fn start(scenario: &Scenario) -> u32 {
+    let settled = if scenario.script.founders.len() < 50 { 1_900 } else { 4_000 };
+    scenario.questions.first().map_or(settled, |question| millis(question.at).min(settled))
+}
+
+fn numbers(zones: &Zones) -> Vec<u32> {
+    zones.iter().map(|zone| zone.0).collect()
+}
+
+impl<'a> Setup<'a> {
+    pub(crate) fn of(scenario: &'a Scenario) -> Self {
+        let questions = scenario.questions.iter().map(|it| Question {
+            at: millis(it.at),
+            by: it.choices.iter().map(|(_, choice)| millis(choice.by)).max().unwrap_or_default(),
+            text: &it.text,
+            ask: &it.ask,
+            choices: it.choices.iter().map(|(words, _)| words.as_str()).collect(),
+            why: &it.why,
+        });
+        Self {
+            name: &scenario.name,
+            about: &scenario.about,
+            seed: scenario.script.seed.to_string(),
+            start: start(scenario),
+            shards: false,
+            regions: scenario.regions.iter().map(numbers).collect(),
+            without: scenario.without.iter().map(|rule| rule.name()).collect(),
+            expectations: scenario.expectations.iter().map(ToString::to_string).collect(),
+            questions: questions.collect(),
+        }
+    }
+}
+
+impl Layout {
+    pub(crate) fn of(live: &Live) -> Self {
+        let cluster = live.cluster();
+        let sites = live.nodes().map(|node| {
+            let kind = match cluster.roster.members().get(&node.id).map(|it| it.applicant.profile.kind) {
+                Some(Kind::Voter) => "voter",
+                Some(Kind::Observer) | None => "observer",
+                Some(Kind::Edge) => "edge",
+            };
+            Site { zone: node.zone.0, kind, room: node.capacity.cpu_milli / named::room(1).cpu_milli }
+        });
+        Self {
+            sites: sites.collect(),
+            links: live.watches().map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
+            cuts: live.cuts().iter().map(numbers).collect(),
+            topology: match cluster.topology() {
+                Topology::Mesh => "mesh",
+                Topology::HubAndSpoke => "hub-and-spoke",
+                Topology::Gossip => "gossip",
+            },
+        }
+    }
+}
+
+impl<'a> Frame<'a> {
+    pub(crate) fn of(player: &'a Player, history: &'a History) -> Self {
+        let (live, scenario) = (player.live(), player.scenario());
+        let met =
+            player.expectations().map(|(it, met)| (met.is_some() || live.now() >= it.by).then_some(met.is_some()));
+        Self {
+            time: millis(live.now()),
+            end: millis(scenario.end),
+            over: false,
+            hurried: history.procedures().any(|it| it.is_hurried(millis(live.now()))),
+            layout: None,
+            leaders: [Group::Cluster, Group::Data].map(|group| live.leader(group).map(|node| node.0)),
+            nodes: nodes(live),
+            agents: live
+                .cluster()
+                .agents
+                .iter()
+                .filter(|(_, it)| !it.ended)
+                .map(|(id, it)| agent(live, *id, it))
+                .collect(),
+            procedures: history.procedures().collect(),
+            log: Vec::new(),
+            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail)),
+            met: met.collect(),
+            answers: (0..scenario.questions.len()).map(|it| player.answer(it).map(|(choice, _)| choice)).collect(),
+        }
+    }
+}
+
+/// Each watcher has a φ of its own. The map shows the leader's, or else the highest of a watcher that is up and
+/// on the leader's side of each cut.
+fn nodes(live: &Live) -> Vec<Node> {
+    let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
+    let states: Vec<_> = live.nodes().collect();
+    let place = |node: NodeId| (node.0 as usize).wrapping_sub(1);
+    let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_apart(node, leader));
+    let counts: Vec<bool> = states.iter().map(|it| !it.paused && is_heard(it.id)).collect();
+    let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; states.len()];
+    for (watcher, watched, phi) in live.watches().filter(|(watcher, ..)| counts.get(place(*watcher)) == Some(&true)) {
+        if let Some(level) = levels.get_mut(place(watched)) {
+            *level = (*level).max(Some((leader == Some(watcher), phi, watcher)));
+        }
+    }
+    let nodes = states.iter().zip(levels).map(|(state, level)| Node {
+        status: Status::of(&cluster, state.id),
+        power: match (state.running, state.paused) {
+            (true, false) => "on",
+            (true, true) => "paused",
+            (false, _) => "off",
+        },
+        phi: level.map(|(_, phi, watcher)| (watcher.0, phi.0 / 100)),
+        lease: millis(Time(state.lease.0)),
+    });
+    nodes.collect()
+}
+
+fn agent(live: &Live, id: AgentId, agent: &Agent) -> AgentView {
+    let count =
+        live.latest(id).and_then(|(_, state)| Some(u64::from_le_bytes(state.get(b"count")?[..].try_into().ok()?)));
+    let role = |role| match role {
+        Role::Holder => "holder",
+        Role::Standby => "standby",
+        Role::Target => "target",
+        Role::Leaving => "leaving",
+    };
+    AgentView {
+        id: id.0,
+        epoch: agent.epoch.0,
+        count: count.unwrap_or(0),
+        copies: agent.copies.iter().map(|(node, copy)| (node.0, role(copy.role))).collect(),
+        writes: live.service(id, false),
+        reads: live.service(id, true),
+    }
+}

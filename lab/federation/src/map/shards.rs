@@ -1,0 +1,162 @@
+//! What is there to draw of partitioned state? A range is its first slot and the slot after its last.
+
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_federation::shard::Range;
+use serde::Serialize;
+
+use crate::map::history::Entry;
+use crate::map::scene::Setup;
+use crate::map::{Run, millis};
+use crate::scenario::{MAX_TIME, ScenarioError, ShardScenario, TICK};
+use crate::shards::{Live, Progress};
+
+/// By this time the groups have their preferred leaders and some keys.
+const START: u32 = 1_900;
+/// A move whose next step takes longer than this is waiting, which needs no slow motion.
+const HURRY: Span = Span::from_millis(120);
+
+/// One run of a scenario with the table `[shards]`.
+#[derive(Debug)]
+pub struct Shards {
+    scenario: ShardScenario,
+    live: Live,
+    log: Vec<Entry>,
+}
+
+/// One instant.
+#[derive(Debug, Serialize)]
+pub struct Frame {
+    time: u32,
+    end: u32,
+    over: bool,
+    hurried: bool,
+    pub(crate) log: Vec<Entry>,
+    pub(crate) violation: Option<(String, String)>,
+    /// Whether n1, n2, … have power.
+    pub(crate) up: Vec<bool>,
+    /// The map: each range with its group.
+    pub(crate) ranges: Vec<([u32; 2], String)>,
+    pub(crate) groups: Vec<Group>,
+    /// The first move that is under way, or else the latest.
+    pub(crate) moving: Option<Moving>,
+    /// The number of clients, and of those that wait.
+    pub(crate) clients: [usize; 2],
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Group {
+    name: String,
+    voters: Vec<u32>,
+    leader: Option<u32>,
+    /// Each range that it has: `served`, `frozen` or `arriving`.
+    pub parts: Vec<([u32; 2], &'static str)>,
+    /// Name, slot and revision.
+    keys: Vec<(String, u32, u64)>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Moving {
+    range: [u32; 2],
+    from: u16,
+    to: u16,
+    pub driver: u32,
+    stage: &'static str,
+    /// `done` or `refused`, once the map has forgotten it.
+    pub outcome: Option<&'static str>,
+}
+
+fn ends(range: Range) -> [u32; 2] {
+    [range.start.0, range.end.0]
+}
+
+impl Shards {
+    /// A run at time zero.
+    ///
+    /// # Errors
+    /// The text is no such scenario.
+    pub fn new(text: &str) -> Result<Self, ScenarioError> {
+        let scenario = ShardScenario::read(text)?;
+        Ok(Self { live: Live::new(&scenario.script), scenario, log: Vec::new() })
+    }
+
+    /// What does not change during the run.
+    #[must_use]
+    pub fn setup(&self) -> Setup<'_> {
+        let ShardScenario { name, about, script, without, .. } = &self.scenario;
+        let (seed, without) = (script.seed.to_string(), without.iter().map(|rule| rule.name()).collect());
+        Setup { name, about, seed, start: START, without, shards: true, ..Setup::default() }
+    }
+
+    /// The present instant, with the entries of the log that are new.
+    pub fn frame(&mut self) -> Frame {
+        let (live, script, map) = (&self.live, &self.scenario.script, self.live.map());
+        let is_open = |it: &&Progress| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
+        let open = live.moves().find(is_open);
+        let moving = open.or(live.moves().next_back()).map(|&Progress { order, driver, stage, .. }| {
+            let outcome = if live.has_installed(order.id) { "done" } else { "refused" };
+            let (range, from, to, outcome) =
+                (ends(order.range), order.from, order.to, open.is_none().then_some(outcome));
+            Moving { range, from, to, driver: driver.0, stage: stage.name(), outcome }
+        });
+        let groups = script.groups.iter().filter_map(|(id, voters)| {
+            let state = live.group(*id)?;
+            let served = state.served.iter().map(|range| (Some(*range), "served"));
+            let parts = served.chain([(state.frozen, "frozen"), (state.arriving, "arriving")]);
+            Some(Group {
+                name: id.to_string(),
+                voters: voters.iter().map(|node| node.0).collect(),
+                leader: state.leader.map(|node| node.0),
+                parts: parts.filter_map(|(range, word)| Some((ends(range?), word))).collect(),
+                keys: state.keys.into_iter().map(|(name, slot, revision)| (name, slot.0, revision)).collect(),
+            })
+        });
+        Frame {
+            time: self.now(),
+            end: millis(self.scenario.end),
+            over: self.is_over(),
+            hurried: open.is_some_and(|it| live.now() < it.since + HURRY),
+            violation: live.violation().map(|(invariant, detail)| (invariant.to_string(), detail)),
+            up: (1..=script.nodes()).map(|node| live.is_up(NodeId(node))).collect(),
+            ranges: map.iter().flat_map(|map| map.ranges()).map(|(range, id)| (ends(range), id.to_string())).collect(),
+            groups: groups.collect(),
+            moving,
+            clients: [script.clients.len(), live.waiting()],
+            log: core::mem::take(&mut self.log),
+        }
+    }
+}
+
+impl Run for Shards {
+    fn now(&self) -> u32 {
+        millis(self.live.now())
+    }
+
+    fn is_over(&self) -> bool {
+        self.live.violation().is_some() || self.live.now() >= MAX_TIME
+    }
+
+    fn tick(&mut self) {
+        self.live.run_until(self.live.now() + TICK);
+        for (_, line) in self.live.take_lines() {
+            let (who, what) = line.split_once(' ').map_or(("", ""), |(who, what)| (who, what.trim_start()));
+            let kind = if what.starts_with("refuses the operator") { "refusal" } else { "decision" };
+            let (kind, text) = match who {
+                "script" => ("action", what.replace(['{', '}'], "")),
+                "global" => (kind, format!("the global group {what}")),
+                _ => (if who.starts_with('n') { "event" } else { kind }, format!("{who} {what}")),
+            };
+            self.log.push(Entry { time: self.now(), kind, text });
+        }
+    }
+
+    fn unread(&self) -> usize {
+        self.log.len()
+    }
+
+    fn extend(&mut self, text: &str) -> Result<(), ScenarioError> {
+        let longer = ShardScenario::read(text)?;
+        longer.script.steps.iter().skip(self.scenario.script.steps.len()).for_each(|step| self.live.add_step(*step));
+        self.scenario = longer;
+        Ok(())
+    }
+}

@@ -1,0 +1,180 @@
+//! The lessons' answers, and what the page says about moves and recoveries.
+
+use quorumscope_federation::shard;
+
+use super::*;
+use crate::agents::{Options, named};
+use crate::map::history::Procedure;
+use crate::map::shards::Shards;
+
+fn map(text: &str) -> Map {
+    Map::new(text, Options::default().runtime).unwrap()
+}
+
+fn started() -> Map {
+    let mut map = map(&examples::sandbox(12));
+    map.run_until(map.setup().start);
+    map
+}
+
+/// The agent's procedure of this kind, and its steps in the order in which they were reached.
+fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
+    let procedure = map.history.procedures().find(|it| (it.agent, it.kind) == (agent, kind)).unwrap().clone();
+    let mut reached: Vec<_> = procedure.steps.iter().filter(|(_, time)| time.is_some()).collect();
+    reached.sort_by_key(|(_, time)| *time);
+    let reached = reached.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(" ");
+    (procedure, reached)
+}
+
+fn answers(lesson: &str) -> Vec<String> {
+    let mut map = map(examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap().1);
+    let (end, questions) = (map.player.scenario().end, map.player.scenario().questions.clone());
+    map.run_until(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| millis(choice.by)).max().unwrap());
+    assert_eq!(map.player.live().violation(), None);
+    let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
+    let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
+        let (choice, time) = map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.ask));
+        assert!(time <= next, "the run gives away the next question");
+        question.choices[choice].0.clone()
+    });
+    answers.collect()
+}
+
+#[test]
+fn only_a_silence_that_outlasts_the_lease_costs_a_node_its_agent() {
+    assert_eq!(answers("declared-dead"), ["No", "a1 stays on n4", "Yes", "No"]);
+}
+
+#[test]
+fn agents_follow_scores_and_standbys_and_do_not_rush_back() {
+    assert_eq!(answers("agent-moved"), ["n9, in z3", "No", "Still on n9", "To its standby"]);
+}
+
+#[test]
+fn only_the_region_with_the_majority_decides() {
+    assert_eq!(answers("split-region"), ["No, they wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
+}
+
+#[test]
+fn agents_outlast_their_hub() {
+    assert_eq!(answers("bad-update"), ["Yes", "Only stale reads", "No"]);
+}
+
+#[test]
+fn a_pulled_plug_fills_the_gauge_and_the_recovery_explains_itself() {
+    let mut map = started();
+    map.act(&mut examples::sandbox(12), "crash = 'n4'").unwrap();
+    map.run_until(map.now() + 800);
+    let phi = |map: &mut Map, node: usize| map.frame().nodes[node - 1].phi.unwrap().1;
+    assert!(phi(&mut map, 4) >= 80 && phi(&mut map, 5) == 0);
+    map.run_until(map.now() + 3_500);
+
+    let (recovery, reached) = procedure(&map, 1, "recovery");
+    assert_eq!((recovery.from, recovery.outcome), (4, Some("done")));
+    assert_eq!(reached, "suspend confirm reassign recover resume");
+    let why = map.why(1).unwrap();
+    let story: Vec<_> = why.moved.iter().map(|entry| &entry.text[..10]).collect();
+    assert_eq!(story, ["n4 is susp", "n4 is down", "a1 goes to"]);
+    let judgement = why.judgement.as_ref().unwrap();
+    assert_eq!(Some(judgement.scores[0].0), recovery.to);
+    assert!(judgement.filtered.contains(&("is not up".into(), vec![4])));
+}
+
+#[test]
+fn a_move_shows_six_steps_and_a_live_one_quiesces_third() {
+    for (mode, order) in [("live", "serialize transfer quiesce"), ("stop-start", "quiesce serialize transfer")] {
+        let mut map = started();
+        map.act(&mut examples::sandbox(12), &format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
+        map.run_until(map.now() + 600);
+        let (moved, reached) = procedure(&map, 1, mode);
+        assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
+        assert_eq!((moved.to, moved.outcome), (Some(9), Some("done")));
+        let why = map.why(1).unwrap();
+        assert!(why.judgement.is_none() && why.here.as_ref().unwrap().text.ends_with("as the operator asked"));
+    }
+}
+
+#[test]
+fn a_move_that_nobody_asked_for_names_its_cause() {
+    for (script, cause) in [("node-leaves", "n4"), ("host-returns", "a1")] {
+        let mut map = map(&format!("script = '{script}'"));
+        map.run_until(12_000);
+        let moved = &map.why(1).unwrap().moved;
+        assert!(moved.len() == 3 && moved[0].text.contains(cause) && moved[2].text.contains("has moved"), "{moved:?}");
+    }
+}
+
+#[test]
+fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
+    let (mut first, mut text) = (started(), examples::sandbox(12));
+    for step in ["cut = 'z2'", "start = {}", "join = 'valid'", "crash = 'z3'", "heal = true"] {
+        first.act(&mut text, step).unwrap();
+        first.step(first.now() + 1_000);
+    }
+    assert!(first.act(&mut text, "crash = 'n14'").is_err());
+    let mut second = map(&text);
+    second.run_until(first.now());
+    assert_eq!(second.history.take_log(), first.history.take_log());
+    assert_eq!(second.player.report(), first.player.report());
+}
+
+#[test]
+fn each_witness_breaks_its_invariant_on_the_map() {
+    for rule in examples::rules() {
+        let mut map = map(&examples::witness(rule.name()));
+        map.run_until(millis(map.player.scenario().end));
+        assert_eq!(map.player.live().violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");
+    }
+}
+
+#[test]
+fn a_range_is_frozen_and_arrives_while_its_driver_dies_and_the_text_restores_the_run() {
+    let (mut run, mut text) = (Shards::new(examples::SHARDS).unwrap(), examples::SHARDS.to_owned());
+    run.run_until(3_000);
+    for step in ["split = 10000", "move = 10000\nto = 'g3'"] {
+        run.act(&mut text, step).unwrap();
+        run.run_until(run.now() + 50);
+    }
+    let mut log = Vec::new();
+    let mut watch = |run: &mut Shards, holds: &dyn Fn(&shards::Frame) -> bool| loop {
+        assert!(run.now() < 20_000 && !run.is_over());
+        run.tick();
+        let frame = run.frame();
+        log.extend(frame.log.clone());
+        if holds(&frame) {
+            return frame;
+        }
+    };
+    let frame = watch(&mut run, &|frame| frame.groups[0].parts.contains(&([10_000, 21_845], "frozen")));
+    assert!(frame.groups[2].parts.contains(&([10_000, 21_845], "arriving")));
+    run.act(&mut text, &format!("crash = 'n{}'", frame.moving.unwrap().driver)).unwrap();
+    let frame = watch(&mut run, &|frame| frame.moving.as_ref().is_some_and(|it| it.outcome == Some("done")));
+    assert_eq!((frame.ranges[1].1.as_str(), frame.up.iter().filter(|up| **up).count()), ("g3", 2));
+    assert_eq!(frame.groups[0].parts, [([0, 10_000], "served")]);
+
+    let mut again = Shards::new(&text).unwrap();
+    again.run_until(run.now());
+    assert_eq!(again.frame().log, log);
+}
+
+#[test]
+fn each_witness_of_the_shards_breaks_its_invariant_on_the_map() {
+    for rule in shard::Rule::ALL {
+        let mut run = Shards::new(&examples::witness(rule.name())).unwrap();
+        run.run_until(14_000);
+        assert_eq!(run.frame().violation.map(|it| it.0), Some(crate::shards::witness(*rule).1.to_string()));
+    }
+}
+
+/// The page cannot read the text format. `BLESS=1` writes the file.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "no run reads this file")]
+fn the_page_has_the_shipped_counter() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let (source, copy) = (root.join("core/federation/agents/counter.wat"), root.join("web/static/map-counter.wasm"));
+    let program = wat::parse_file(source).unwrap();
+    if std::env::var_os("BLESS").is_some() {
+        std::fs::write(&copy, &program).unwrap();
+    }
+    assert!(std::fs::read(copy).unwrap() == program, "run this test with BLESS=1");
+}

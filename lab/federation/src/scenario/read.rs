@@ -1,0 +1,364 @@
+//! How does a file become a scenario? Every name and number is checked, and every error has a position.
+
+use core::ops::RangeInclusive;
+
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::cluster::{Mode, Spec};
+use quorumscope_federation::node::Step;
+use quorumscope_federation::topology::Topology;
+use quorumscope_federation::types::{AgentId, Epoch, Kind, Zone};
+use serde::de::DeserializeOwned;
+use toml::Spanned;
+
+use super::file::{self, File, Word};
+use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Question, Scenario, ScenarioError, TICK};
+use crate::agents::script::{Action, FOREVER, Invitation, When, Zones};
+use crate::agents::{Script, named};
+
+/// The bounds keep a run drawable, and fast enough to watch.
+const MAX_NODES: u32 = 200;
+const MAX_MESH: usize = 50;
+const MAX_ZONES: u32 = 6;
+const MAX_AGENTS: usize = 32;
+const MAX_STEPS: usize = 10_000;
+/// Without `until` a run goes on for this long after its last step.
+const AFTERMATH: Span = Span::from_secs(10);
+
+const TOPOLOGIES: [(&str, Topology); 3] =
+    [("mesh", Topology::Mesh), ("hub-and-spoke", Topology::HubAndSpoke), ("gossip", Topology::Gossip)];
+const KINDS: [(&str, Kind); 2] = [("observer", Kind::Observer), ("edge", Kind::Edge)];
+const INVITATIONS: [(&str, Invitation); 5] = [
+    ("valid", Invitation::Valid),
+    ("stolen", Invitation::Stolen),
+    ("expired", Invitation::Expired),
+    ("forged", Invitation::Forged),
+    ("foreign", Invitation::Foreign),
+];
+const MODES: [(&str, Mode); 2] = [("live", Mode::Live), ("stop-start", Mode::StopStart)];
+
+/// An error at a byte of the text.
+pub(super) struct Wrong(usize, String);
+
+pub(super) type Read<T> = Result<T, Wrong>;
+
+pub(super) fn wrong<T>(at: &Spanned<T>, message: impl Into<String>) -> Wrong {
+    Wrong(at.span().start, message.into())
+}
+
+impl Scenario {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// The first thing that is wrong with it.
+    pub fn read(text: &str) -> Result<Self, ScenarioError> {
+        parse(text).and_then(|file| scenario(&file)).map_err(|error| located(text, error))
+    }
+}
+
+pub(super) fn located(text: &str, Wrong(at, message): Wrong) -> ScenarioError {
+    let before = text.get(..at).unwrap_or_default();
+    let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+    ScenarioError { line: before.matches('\n').count() + 1, column, message }
+}
+
+pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Read<T> {
+    if text.len() > MAX_BYTES {
+        return Err(Wrong(0, format!("a scenario has at most {MAX_BYTES} bytes")));
+    }
+    if text.trim().is_empty() {
+        return Err(Wrong(0, "the file is empty: begin with a line such as nodes = 9".into()));
+    }
+    toml::from_str(text).map_err(|error| Wrong(error.span().map_or(0, |span| span.start), error.message().into()))
+}
+
+fn scenario(file: &File) -> Read<Scenario> {
+    let mut script = match &file.script {
+        Some(name) => written(file, name)?,
+        None => cluster(file)?,
+    };
+    script.seed = file.seed.unwrap_or(script.seed);
+    if let Some(name) = &file.topology {
+        script.topology = Some(one_of(name, &TOPOLOGIES)?);
+        if script.topology == Some(Topology::Mesh) && script.founders.len() > MAX_MESH {
+            return Err(wrong(name, format!("a mesh has at most {MAX_MESH} nodes: choose another topology")));
+        }
+    }
+    let starts = file.step.iter().filter(|step| step.get_ref().start.is_some());
+    let new = file.agent.iter().map(Spanned::span).chain(starts.map(Spanned::span));
+    if let Some(span) = new.clone().nth(MAX_AGENTS - script.agents.len()) {
+        return Err(Wrong(span.start, format!("a scenario has at most {MAX_AGENTS} agents")));
+    }
+    let zones = script.founders.iter().map(|(zone, _)| *zone).collect();
+    let mut names = Names { zones, regions: Vec::new(), agents: script.agents.len() + new.count() };
+    for region in &file.regions {
+        names.add_region(region)?;
+    }
+    for agent in &file.agent {
+        let number = script.agents.len() as u32 + 1;
+        script.agents.push(names.spec(number, agent.get_ref())?);
+        script.clients.extend([0, 1_000_000].map(|reads_ppm| (AgentId(number.into()), reads_ppm)));
+    }
+    for step in &file.step {
+        let when = when(step.get_ref())?;
+        script.steps.extend(names.actions(step)?.into_iter().map(|action| (when, action)));
+        if step.get_ref().join.is_some() {
+            names.zones.extend(names.zones.last().copied());
+            if names.zones.len() > MAX_NODES as usize {
+                return Err(wrong(step, format!("a scenario has at most {MAX_NODES} nodes")));
+            }
+        }
+        if script.steps.len() > MAX_STEPS {
+            return Err(wrong(step, format!("the steps act on more than {MAX_STEPS} nodes in all: remove some")));
+        }
+    }
+    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it, Time(0))).collect::<Read<_>>()?;
+    let mut questions: Vec<_> = file.question.iter().map(|it| names.question(it)).collect::<Read<_>>()?;
+    questions.sort_by_key(|question| question.at);
+
+    let last_step = script.steps.iter().map(|(When::At(time) | When::Step(_, _, time), _)| *time).max();
+    let last_step = last_step.unwrap_or_default();
+    let until = file.until.as_ref().map_or(Ok(last_step + AFTERMATH), time)?;
+    let judged = expectations.iter().chain(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| choice));
+    let end = judged.map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
+    let rule = |name: &Word| name.get_ref().parse().map_err(|error| wrong(name, format!("{error}")));
+    let without = file.without.iter().map(rule).collect::<Read<_>>()?;
+    let (name, about) = (file.name.clone(), file.about.clone());
+    Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions, end })
+}
+
+fn written(file: &File, name: &Word) -> Read<Script> {
+    if let Some(size) = [&file.nodes, &file.zones, &file.voters, &file.edges, &file.room].into_iter().flatten().next() {
+        return Err(wrong(size, "`script` brings its own cluster: remove this key"));
+    }
+    let unknown = || wrong(name, format!("there is no such script: name a rule, or {}", named::EXAMPLES.join(", ")));
+    let script = named::script(name.get_ref()).ok_or_else(unknown)?;
+    if !script.regions.is_empty() {
+        return Err(wrong(name, "this script has several clusters: run it with `quorumscope federation run`"));
+    }
+    if !script.routes.is_empty() {
+        return Err(wrong(name, "this script has effects: run it with `quorumscope federation run`"));
+    }
+    Ok(script)
+}
+
+/// The nodes go round the zones. The first vote and host nothing, and the last are edge nodes.
+fn cluster(file: &File) -> Read<Script> {
+    let nodes = number(&file.nodes, 9, 4..=MAX_NODES)?;
+    let zones = number(&file.zones, 3, 1..=MAX_ZONES.min(nodes))?;
+    let voters = number(&file.voters, 3, 1..=7.min(nodes - 1))?;
+    let edges = number(&file.edges, 0, 0..=nodes - voters)?;
+    let room = number(&file.room, 2, 1..=4)?;
+    let founder = |place| (Zone(place % zones + 1), named::room(if place < voters { 0 } else { room }));
+    Ok(Script {
+        founders: (0..nodes).map(founder).collect(),
+        cluster_voters: (1..=voters).map(NodeId).collect(),
+        data_voters: (1..=voters).map(NodeId).collect(),
+        edges: (nodes - edges + 1..=nodes).map(NodeId).collect(),
+        latency: (Span::from_millis(2), Span::from_millis(10)),
+        agents: Vec::new(),
+        clients: Vec::new(),
+        directory: true,
+        ..named::calm()
+    })
+}
+
+pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> Read<u32> {
+    match given {
+        None => Ok(default),
+        Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
+        Some(number) => Err(wrong(number, format!("write a number from {} to {}", range.start(), range.end()))),
+    }
+}
+
+pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> Read<T> {
+    let found = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref());
+    let names = || choices.iter().map(|(name, _)| name.as_ref()).collect::<Vec<_>>().join(", ");
+    found.map(|(_, value)| *value).ok_or_else(|| wrong(word, format!("write one of: {}", names())))
+}
+
+pub(super) fn time(word: &Word) -> Read<Time> {
+    let text = word.get_ref();
+    let count = |unit| text.strip_suffix(unit)?.parse::<u32>().ok().map(u64::from);
+    let span = count("ms").map(Span::from_millis).or_else(|| count("s").map(Span::from_secs));
+    let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
+    time.ok_or_else(|| wrong(word, "write a time from \"1ms\" to \"600s\", as a whole number of ms or s"))
+}
+
+fn when(step: &file::Step) -> Read<When> {
+    let at = time(&step.at)?;
+    let Some(during) = &step.during else { return Ok(When::At(at)) };
+    Ok(When::Step(one_of(during, &Step::ALL.map(|step| (step.to_string(), step)))?, Span(0), at))
+}
+
+pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<T>) -> Read<Option<T>> {
+    word.as_ref().map(read).transpose()
+}
+
+/// The number in a name such as `n4`, if it is from 1 to `count`.
+pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
+    word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
+}
+
+/// What the names in a file mean.
+struct Names {
+    /// The zone of each node.
+    zones: Vec<Zone>,
+    regions: Vec<Zones>,
+    agents: usize,
+}
+
+impl Names {
+    fn node(&self, word: &Word) -> Read<NodeId> {
+        let count = self.zones.len();
+        numbered(word, 'n', count).map(NodeId).ok_or_else(|| wrong(word, format!("name a node from n1 to n{count}")))
+    }
+
+    fn agent(&self, word: &Word) -> Read<AgentId> {
+        let unknown = || wrong(word, format!("there is no such agent: the scenario has {}, from a1 on", self.agents));
+        numbered(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
+    }
+
+    fn zone(&self, word: &Word) -> Read<Zone> {
+        let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
+        numbered(word, 'z', count).map(Zone).ok_or_else(|| wrong(word, format!("name a zone from z1 to z{count}")))
+    }
+
+    /// A zone or a region.
+    fn area(&self, word: &Word) -> Read<Zones> {
+        if !word.get_ref().starts_with('r') {
+            return Ok(Zones::of([self.zone(word)?]));
+        }
+        let region = numbered(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
+        region
+            .copied()
+            .ok_or_else(|| wrong(word, format!("there is no such region: `regions` lists {}", self.regions.len())))
+    }
+
+    /// The nodes of a node, a zone or a region.
+    fn nodes(&self, word: &Word) -> Read<Vec<NodeId>> {
+        if !word.get_ref().starts_with(['z', 'r']) {
+            return Ok(vec![self.node(word)?]);
+        }
+        let area = self.area(word)?;
+        Ok((1..).map(NodeId).zip(&self.zones).filter(|(_, zone)| area.contains(**zone)).map(|(id, _)| id).collect())
+    }
+
+    fn place(&self, word: &Word) -> Read<Place> {
+        let name = word.get_ref().clone();
+        Ok(Place { nodes: if name == "none" { Vec::new() } else { self.nodes(word)? }, name })
+    }
+
+    fn add_region(&mut self, region: &Spanned<Vec<Word>>) -> Read<()> {
+        let zones = Zones::of(region.get_ref().iter().map(|zone| self.zone(zone)).collect::<Read<Vec<_>>>()?);
+        if zones.0 == 0 || self.regions.iter().any(|other| other.0 & zones.0 != 0) {
+            return Err(wrong(region, "a region needs at least one zone, and a zone lies in one region at most"));
+        }
+        self.regions.push(zones);
+        Ok(())
+    }
+
+    fn spec(&self, number: u32, agent: &file::Agent) -> Read<Spec> {
+        Ok(Spec {
+            replicas: replicas(&agent.replicas)?,
+            zone: optional(&agent.zone, |zone| self.zone(zone))?,
+            kind: optional(&agent.kind, |kind| one_of(kind, &KINDS))?,
+            data: optional(&agent.data, |node| self.node(node))?.into_iter().collect(),
+            related: optional(&agent.beside, |agent| self.agent(agent))?.into_iter().collect(),
+            ..named::agent(number)
+        })
+    }
+
+    fn actions(&self, table: &Spanned<file::Step>) -> Read<Vec<Action>> {
+        let step = table.get_ref();
+        let lasts = optional(&step.lasts, time)?.map(|time| Span(time.0));
+        let each = |word: &Word, action: &dyn Fn(NodeId) -> Action| -> Read<Vec<Action>> {
+            Ok(self.nodes(word)?.into_iter().map(action).collect())
+        };
+        let pause = |word: &Word| {
+            let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a length, such as for = \"2s\""))?;
+            each(word, &|node| Action::Pause { node, lasts, timers_first: false })
+        };
+        let migrate = |it: &file::Move| -> Read<Vec<Action>> {
+            let mode = optional(&it.mode, |mode| one_of(mode, &MODES))?.unwrap_or(Mode::Live);
+            Ok(vec![Action::Migrate(self.agent(&it.agent)?, optional(&it.to, |node| self.node(node))?, mode)])
+        };
+        let start = |it: &file::Start| -> Read<Vec<Action>> {
+            Ok(vec![Action::Start { replicas: replicas(&it.replicas)?, zone: optional(&it.zone, |it| self.zone(it))? }])
+        };
+        let given = [
+            optional(&step.crash, |word| each(word, &|node| Action::Crash(node, lasts.unwrap_or(FOREVER))))?,
+            optional(&step.restart, |word| each(word, &Action::Restart))?,
+            optional(&step.pause, pause)?,
+            optional(&step.cut, |word| Ok(vec![Action::Cut(self.area(word)?)]))?,
+            step.heal.then(|| vec![Action::Heal]),
+            step.migrate.as_ref().map(migrate).transpose()?,
+            step.start.as_ref().map(start).transpose()?,
+            optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
+            optional(&step.leave, |word| Ok(vec![Action::Leave(self.node(word)?)]))?,
+            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node(word)?)]))?,
+            optional(&step.join, |word| Ok(vec![Action::Join(one_of(word, &INVITATIONS)?)]))?,
+            optional(&step.promote, |word| Ok(vec![Action::Promote(self.node(word)?)]))?,
+            optional(&step.demote, |word| Ok(vec![Action::Demote(self.node(word)?)]))?,
+            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node(word)?)]))?,
+        ];
+        if let Some(lasts) = step.lasts.as_ref().filter(|_| step.crash.is_none() && step.pause.is_none()) {
+            return Err(wrong(lasts, "only `crash` and `pause` have a length: remove `for`"));
+        }
+        let mut given = given.into_iter().flatten();
+        let actions = given.next().filter(|_| given.next().is_none());
+        actions.ok_or_else(|| {
+            let faults = "crash, restart, pause, lose-disk, cut, heal";
+            wrong(
+                table,
+                format!("a step has one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"),
+            )
+        })
+    }
+
+    /// An expectation with `by` counts from `from`.
+    fn expectation(&self, table: &Spanned<file::Expect>, from: Time) -> Read<Expectation> {
+        let it = table.get_ref();
+        let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {
+            (Some(at), None) if at >= from => (at, at),
+            (None, Some(by)) if by >= from => (from, by),
+            (Some(_), None) | (None, Some(_)) => return Err(wrong(table, "this time must be after the question's")),
+            (Some(_), Some(_)) | (None, None) => return Err(wrong(table, "an expectation has either `at` or `by`")),
+        };
+        let mut facts = Vec::new();
+        if it.node.is_some() != it.is.is_some() {
+            return Err(wrong(table, "`node` and `is` go together"));
+        }
+        facts.extend(optional(&it.node, |node| self.node(node))?.zip(it.is).map(|(node, is)| Fact::Status(node, is)));
+        if it.agent.is_some() != (it.on.is_some() || it.epoch.is_some() || it.writes.is_some() || it.reads.is_some()) {
+            return Err(wrong(table, "`agent` goes together with `on`, `epoch`, `writes` or `reads`"));
+        }
+        if let Some(agent) = optional(&it.agent, |agent| self.agent(agent))? {
+            facts.extend(optional(&it.on, |place| self.place(place))?.map(|place| Fact::Holder(agent, place)));
+            facts.extend(it.epoch.map(|epoch| Fact::Epoch(agent, Epoch(epoch))));
+            facts.extend(it.writes.map(|service| Fact::Writes(agent, service)));
+            facts.extend(it.reads.map(|service| Fact::Reads(agent, service)));
+        }
+        facts.extend(optional(&it.leader, |place| self.place(place))?.map(Fact::Leader));
+        if facts.is_empty() {
+            return Err(wrong(table, "an expectation needs `node`, `agent` or `leader`"));
+        }
+        Ok(Expectation { from, by, facts })
+    }
+
+    fn question(&self, it: &file::Question) -> Read<Question> {
+        let at = time(&it.at)?;
+        if it.choices.get_ref().len() < 2 {
+            return Err(wrong(&it.choices, "a question needs at least two choices"));
+        }
+        let choice = |table: &Spanned<file::Expect>| {
+            let words = table.get_ref().say.clone().ok_or_else(|| wrong(table, "a choice needs its words in `say`"))?;
+            Ok((words, self.expectation(table, at + TICK)?))
+        };
+        let choices = it.choices.get_ref().iter().map(choice).collect::<Read<_>>()?;
+        Ok(Question { at, text: it.text.clone(), ask: it.ask.clone(), choices, why: it.why.clone() })
+    }
+}
+
+fn replicas(given: &Option<Spanned<u32>>) -> Read<u8> {
+    number(given, 1, 1..=3).map(|count| count as u8)
+}

@@ -1,0 +1,128 @@
+//! A scenario of partitioned state: a file with the table `[shards]`.
+
+use quorumscope_core::types::{Span, Time};
+use quorumscope_federation::shard::{GroupId, Rule, SLOTS, Slot, Stage};
+use serde::Deserialize;
+use toml::Spanned;
+
+use super::file::Word;
+use super::read::{Read, located, number, numbered, one_of, optional, parse, time, wrong};
+use super::{MAX_TIME, ScenarioError};
+use crate::agents::script::{Disturbance, Nodes, Traffic};
+use crate::shards::{self, Action, Script};
+
+/// So many groups fit the picture.
+const MAX_GROUPS: u32 = 6;
+/// A fault without `for` lasts this long.
+const FAULT: Span = Span::from_secs(3);
+/// A run goes on for this long after its last step.
+const AFTERMATH: Span = Span::from_secs(10);
+
+/// A checked file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardScenario {
+    /// Its title.
+    pub name: String,
+    /// What it shows.
+    pub about: String,
+    /// The groups and the steps.
+    pub script: Script,
+    /// The rules that are switched off.
+    pub without: Vec<Rule>,
+    /// No step lies after this time.
+    pub end: Time,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct File {
+    name: String,
+    about: String,
+    seed: Option<u64>,
+    without: Vec<Word>,
+    shards: Shards,
+    step: Vec<Spanned<Step>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Shards {
+    groups: Option<Spanned<u32>>,
+    script: Option<Word>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Step {
+    at: Word,
+    during: Option<Word>,
+    crash: Option<Word>,
+    cut: Option<Word>,
+    #[serde(rename = "for")]
+    lasts: Option<Word>,
+    split: Option<Spanned<u32>>,
+    #[serde(rename = "move")]
+    slot: Option<Spanned<u32>>,
+    to: Option<Word>,
+}
+
+impl ShardScenario {
+    /// Whether a file has the table `[shards]`, at the start of a line.
+    #[must_use]
+    pub fn is_meant(text: &str) -> bool {
+        text.lines().any(|line| line.trim_start().starts_with("[shards]"))
+    }
+
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// The first thing that is wrong with it.
+    pub fn read(text: &str) -> Result<Self, ScenarioError> {
+        parse(text).and_then(scenario).map_err(|error| located(text, error))
+    }
+}
+
+fn scenario(file: File) -> Read<ShardScenario> {
+    let mut script = match (&file.shards.script, &file.shards.groups) {
+        (Some(_), Some(groups)) => return Err(wrong(groups, "`script` brings its own groups: remove this key")),
+        (Some(name), None) => shards::named(name.get_ref())
+            .ok_or_else(|| wrong(name, format!("there is no such script: name a rule, or {}", shards::EXAMPLE)))?,
+        (None, groups) => shards::small_chunks(1, number(groups, 3, 2..=MAX_GROUPS)? as u16),
+    };
+    let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
+    let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<Read<_>>()?;
+    (script.seed, script.settings.off) = (file.seed.unwrap_or(script.seed), without.iter().copied().collect());
+    for step in &file.step {
+        let stages = Stage::ALL.map(|stage| (stage.name(), stage));
+        let during = optional(&step.get_ref().during, |stage| one_of(stage, &stages))?;
+        script.steps.push((time(&step.get_ref().at)?, during, action(step, &script)?));
+    }
+    let last_step = script.steps.iter().map(|(time, ..)| *time).max().unwrap_or_default();
+    let (name, about, end) = (file.name, file.about, (last_step + AFTERMATH).min(MAX_TIME));
+    Ok(ShardScenario { name, about, script, without, end })
+}
+
+fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
+    let (step, nodes) = (table.get_ref(), script.nodes());
+    let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| Span(time.0));
+    let node = |word: &Word| {
+        let node = numbered(word, 'n', nodes as usize).map(|number| Nodes::of(&[number]));
+        node.ok_or_else(|| wrong(word, format!("name a node from n1 to n{nodes}")))
+    };
+    let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
+    match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {
+        (Some(word), None, None, None, None, _) => Ok(Action::Crash(node(word)?, lasts)),
+        (None, Some(word), None, None, None, _) => {
+            let from = node(word)?;
+            let to = Nodes(Nodes::of(&(1..=nodes).collect::<Vec<_>>()).0 & !from.0);
+            Ok(Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Any, delay: None, lasts }))
+        }
+        (None, None, Some(_), None, None, None) => Ok(Action::Split(slot(&step.split)?)),
+        (None, None, None, Some(_), Some(to), None) => {
+            let last = script.settings.shards;
+            let unknown = || wrong(to, format!("name a group from g1 to {}", GroupId::Shard(last)));
+            Ok(Action::Move(slot(&step.slot)?, numbered(to, 'g', last.into()).ok_or_else(unknown)? as u16))
+        }
+        _ => Err(wrong(table, "a step has one of: crash or cut, which may have `for`; split; move with `to`")),
+    }
+}

@@ -1,0 +1,165 @@
+//! Files that run, and files that are refused.
+
+use super::*;
+use crate::agents::Invariant;
+
+fn player(text: &str) -> Player {
+    Player::new(Scenario::read(text).unwrap(), Options::default().runtime)
+}
+
+fn played(text: &str) -> Player {
+    let mut player = player(text);
+    player.run_until(player.scenario().end);
+    player
+}
+
+#[test]
+fn each_kind_of_step_has_its_effect() {
+    let player = played(
+        r#"
+        nodes = 7
+        edges = 1
+        until = "1s"
+        agent = [{ data = "n4" }, { kind = "edge" }]
+        step = [
+            { at = "2s", move = { agent = "a1", to = "n5", mode = "stop-start" } },
+            { at = "2500ms", start = { zone = "z3" } },
+            { at = "3s", cut = "z2" },
+            { at = "3s", crash = "n7" },
+            { at = "8s", heal = true },
+            { at = "8s", restart = "n7" },
+            { at = "9s", quarantine = "n4" },
+            { at = "9600ms", end = "a1" },
+            { at = "9600ms", leave = "n6" },
+        ]
+        expect = [
+            { at = "2900ms", agent = "a1", on = "n5", epoch = 2 },
+            { at = "2900ms", agent = "a3", on = "z3" },
+            { by = "8s", node = "n5", is = "down" },
+            { at = "7900ms", agent = "a2", on = "none", writes = "waiting" },
+            { at = "9500ms", node = "n5", is = "up", agent = "a2", on = "n7", writes = "answered" },
+            { at = "9500ms", node = "n4", is = "quarantined", agent = "a3", reads = "answered" },
+            { by = "12s", node = "n6", is = "left", agent = "a1", on = "none" },
+        ]"#,
+    );
+    let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
+    assert_eq!((unmet, player.live().violation()), (Vec::new(), None));
+}
+
+#[test]
+fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
+    let player = played(
+        r#"
+        nodes = 4
+        until = "1s"
+        agent = [{}]
+        step = [
+            { at = "2s", join = "stolen" },
+            { at = "2s", join = "expired" },
+            { at = "2s", join = "forged" },
+            { at = "2s", join = "foreign" },
+            { at = "2s", join = "valid" },
+            { at = "3s", lose-disk = "n2" },
+            { at = "4s", promote = "n9" },
+            { at = "5s", demote = "n2" },
+            { at = "6s", crash = "n1" },
+        ]
+        expect = [{ at = "9s", node = "n9", is = "up", agent = "a1", writes = "answered" }]"#,
+    );
+    assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live().violation().is_none());
+    let lines: String = player.live().lines().iter().map(|(_, line)| format!("{line}\n")).collect();
+    for (node, why) in [(5, "token's secret"), (6, "has expired"), (7, "no member"), (8, "another cluster")] {
+        assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(why)), "{lines}");
+    }
+}
+
+#[test]
+fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
+    let cases = [
+        ("groups = 7", "line 2, column 10: write a number from 2 to 6"),
+        ("groups = 2\nscript = 'range-moves'", "line 2, column 10: `script` brings its own groups"),
+        ("[[agent]]", "line 2, column 3: unknown field `agent`"),
+        ("[[step]]\nat = '1s'\nsplit = 65536", "line 4, column 9: write a number from 0 to 65535"),
+        ("[[step]]\nat = '1s'\nmove = 0\nto = 'g4'", "line 5, column 6: name a group from g1 to g3"),
+        ("[[step]]\nat = '1s'\nmove = 0", "line 2, column 1: a step has one of"),
+        ("[[step]]\nat = '1s'\ncut = 'n4'", "line 4, column 7: name a node from n1 to n3"),
+    ];
+    for (text, expected) in cases {
+        let error = ShardScenario::read(&format!("[shards]\n{text}")).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error} does not begin with {expected}");
+    }
+}
+
+#[test]
+fn an_expectation_is_not_met_outside_its_time() {
+    let expect = |when| format!("[[expect]]\n{when}\nnode = 'n4'\nis = 'suspect'\n");
+    let times = ["by = '2s'", "by = '4s'", "at = '4s'"].map(expect).concat();
+    let player =
+        played(&format!("nodes = 4\nuntil = '4s'\n[[step]]\nat = '2s'\npause = 'n4'\nfor = '1500ms'\n{times}"));
+    assert_eq!(player.expectations().map(|(_, met)| met.is_some()).collect::<Vec<_>>(), [false, true, false]);
+}
+
+#[test]
+fn steps_that_are_added_during_a_run_give_the_run_of_the_longer_file() {
+    let mut text = String::from("nodes = 5\nuntil = '3s'\n[[agent]]\n");
+    let mut live = player(&text);
+    // The world's own review is due at 2 s as well, and it also asks for missing agents.
+    for (ms, step) in [(2_000, "start = {}"), (2_250, "crash = 'n1'")] {
+        live.run_until(Time((ms - 1) * 1_000));
+        text += &format!("[[step]]\nat = '{ms}ms'\n{step}\n");
+        live.extend(Scenario::read(&text).unwrap());
+    }
+    live.run_until(live.scenario().end);
+    assert_eq!(live.report(), played(&text).report());
+}
+
+#[test]
+fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
+    let broken = |rest| played(&format!("until = '95s'\n{rest}")).live().violation().map(|it| it.invariant);
+    assert_eq!(broken("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
+    assert_eq!(broken("script = 'no-lease-is-suspect'\nwithout = ['no-lease-is-suspect']"), Some(Invariant::Progress));
+    let cut = "nodes = 4\nvoters = 1\ntopology = 'hub-and-spoke'\nstep = [{ at = '2s', cut = 'z2' }]";
+    assert_eq!(broken(cut), None);
+}
+
+#[test]
+fn an_operators_mistakes_in_free_play_raise_no_false_alarm() {
+    for steps in [
+        "{ at = '2s', lose-disk = 'n1' }, { at = '3s', lose-disk = 'n2' }, { at = '4s', lose-disk = 'n3' }",
+        "{ at = '2s', join = 'expired' }, { at = '3s', crash = 'n5' }, { at = '4s', restart = 'n5' }",
+        "{ at = '2s', quarantine = 'n1' }, { at = '4s', join = 'valid' }",
+        "{ at = '2s', crash = 'n4' }, { at = '2100ms', promote = 'n4' }",
+        "{ at = '2s', lose-disk = 'n1' }, { at = '2100ms', demote = 'n3' }",
+    ] {
+        assert_eq!(played(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live().violation(), None, "{steps}");
+    }
+}
+
+#[test]
+fn each_error_names_its_position_and_what_to_write() {
+    let cases = [
+        ("nodes = ", "line 1, column 9: "),
+        ("\n", "line 1, column 1: the file is empty"),
+        ("nodes = 200\n[[step]]\nat = '1s'\njoin = 'valid'", "line 2, column 1: a scenario has at most 200 nodes"),
+        ("\nnode = 9", "line 2, column 1: unknown field `node`"),
+        ("nodes = 201", "line 1, column 9: write a number from 4 to 200"),
+        ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh has at most 50"),
+        ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` brings its own cluster"),
+        ("without = ['all']", "line 1, column 12: no rule has this name"),
+        ("regions = [['z1'], ['z1']]", "line 1, column 20: a region needs"),
+        ("[[step]]\nat = '1.5s'\nheal = true", "line 2, column 6: write a time"),
+        ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: name a node from n1 to n9"),
+        ("[[step]]\nat = '1s'\ncut = 'r1'", "line 3, column 7: there is no such region"),
+        ("[[step]]\nat = '1s'\npause = 'n1'", "line 3, column 9: a pause needs a length"),
+        ("[[step]]\nat = '1s'\nmove = { agent = 'a1' }", "line 3, column 18: there is no such agent"),
+        ("\n[[step]]\nat = '1s'\nheal = true\ncrash = 'n1'", "line 2, column 1: a step has one of"),
+        ("[[expect]]\nat = '1s'\nnode = 'n1'", "line 1, column 1: `node` and `is` go together"),
+        ("[[expect]]\nleader = 'z1'", "line 1, column 1: an expectation has either"),
+        (&"[[agent]]\n".repeat(33), "line 33, column 1: a scenario has at most 32 agents"),
+        (&" ".repeat(MAX_BYTES + 1), "line 1, column 1: a scenario has at most 65536 bytes"),
+    ];
+    for (text, expected) in cases {
+        let error = Scenario::read(text).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error} does not begin with {expected}");
+    }
+}

@@ -1,0 +1,181 @@
+//! Who asks the groups?
+//!
+//! Clients, the operator and movers each have one open question, and repeat it at the next voter until it is answered.
+//! A client keeps its map until a group refuses it, so it finds a group that serves a key for too long.
+
+use bytes::Bytes;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
+use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span, Time};
+use quorumscope_federation::shard::{
+    Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write,
+};
+use quorumscope_federation::types::{decode, encode};
+
+use super::check::Request;
+use super::world::{Due, OUTSIDE, World};
+
+const TIMEOUT: Span = Span::from_millis(300);
+const AFTER_REFUSAL: Span = Span::from_millis(20);
+const THINKING: (Span, Span) = (Span::from_millis(5), Span::from_millis(150));
+
+pub(super) struct Caller {
+    pub home: NodeId,
+    pub job: Job,
+    /// The numbers of the first and the last attempt of the open question.
+    attempts: (u64, u64),
+    /// The voter that it asks next.
+    to: NodeId,
+    timer: Time,
+}
+
+pub(super) enum Job {
+    Client(Box<Client>),
+    Operator(Command),
+    Mover(MoveId, Box<Mover>),
+}
+
+pub(super) struct Client {
+    /// When its last answered request began.
+    pub served: Option<Time>,
+    pub longest_wait: Span,
+    /// `None` for sharded keys.
+    scope: Option<GroupId>,
+    reads_ppm: u32,
+    session: Option<Session>,
+    number: RequestNumber,
+    /// `None` after a group has refused a key.
+    map: Option<Map>,
+    open: Option<(Request, Time)>,
+}
+
+impl Client {
+    /// When its open request began.
+    pub fn began(&self) -> Option<Time> {
+        self.open.as_ref().map(|(_, began)| *began)
+    }
+}
+
+impl World {
+    pub fn add_clients(&mut self) {
+        for (scope, reads_ppm) in self.script.clients.clone() {
+            let (served, session, map, open) = (None, None, None, None);
+            let (longest_wait, number) = (Span(0), RequestNumber(0));
+            let client = Client { served, longest_wait, scope, reads_ppm, session, number, map, open };
+            self.add_caller(OUTSIDE, Job::Client(Box::new(client)));
+        }
+    }
+
+    pub fn clients(&self) -> impl Iterator<Item = &Client> {
+        self.callers.values().filter_map(|caller| if let Job::Client(it) = &caller.job { Some(&**it) } else { None })
+    }
+
+    pub fn add_caller(&mut self, home: NodeId, job: Job) {
+        self.called += 1;
+        self.callers.insert(ClientId(self.called), Caller { home, job, attempts: (1, 0), to: home, timer: self.now });
+        self.queue.push(self.now, Due::Timer(ClientId(self.called)));
+    }
+
+    pub fn on_timer(&mut self, id: ClientId) {
+        let now = self.now;
+        if self.callers.get(&id).is_none_or(|caller| caller.timer != now) {
+            return;
+        }
+        let Some(mut caller) = self.callers.remove(&id) else { return };
+        let (group, question) = match &mut caller.job {
+            Job::Client(client) => self.question_of(client),
+            Job::Operator(command) => (GroupId::Global, Question::Command(command.clone())),
+            Job::Mover(order, mover) => {
+                let Some((stage, group, question)) = mover.question(Mono(now.0)) else { return };
+                self.trigger(stage);
+                if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
+                    (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
+                }
+                (group, question)
+            }
+        };
+        let voters = self.voters(group);
+        let place = voters.iter().position(|voter| *voter == caller.to).unwrap_or(0);
+        let to = voters[place];
+        (caller.to, caller.attempts.1) = (voters[(place + 1) % voters.len()], caller.attempts.1 + 1);
+        let number = RequestNumber(caller.attempts.1);
+        let input = match question {
+            Question::Command(command) => Input::Propose(vec![Proposal::new(id, number, encode(&command))]),
+            Question::Query(query) => Input::Read(vec![ReadRequest::linearizable(id, number, encode(&query))]),
+        };
+        self.send(caller.home, to, Due::Input(to, group, input));
+        self.rest(id, caller, TIMEOUT);
+    }
+
+    pub fn on_outcome(&mut self, id: ClientId, number: RequestNumber, outcome: Outcome) {
+        if self.callers.get(&id).is_none_or(|caller| number.0 < caller.attempts.0) {
+            return;
+        }
+        let Some(mut caller) = self.callers.remove(&id) else { return };
+        let (Outcome::Applied { result, .. } | Outcome::Read { result, .. }) = outcome else {
+            if let Outcome::NotLeader { leader: Some(leader) } = outcome {
+                caller.to = leader;
+            }
+            return self.rest(id, caller, AFTER_REFUSAL);
+        };
+        let answer = decode(&result).unwrap_or(Answer::Malformed);
+        caller.attempts.0 = caller.attempts.1 + 1;
+        let wait = match &mut caller.job {
+            Job::Client(client) => self.on_answer(client, answer),
+            Job::Operator(_) => return,
+            Job::Mover(_, mover) => {
+                mover.on_answer(Mono(self.now.0), answer);
+                Span(1)
+            }
+        };
+        self.rest(id, caller, wait);
+    }
+
+    fn rest(&mut self, id: ClientId, mut caller: Caller, wait: Span) {
+        caller.timer = self.now + wait;
+        self.queue.push(caller.timer, Due::Timer(id));
+        self.callers.insert(id, caller);
+    }
+
+    fn question_of(&mut self, client: &mut Client) -> (GroupId, Question) {
+        let Some(session) = client.session else { return (GroupId::Global, Question::Command(Command::Open)) };
+        let Some(map) = &client.map else { return (GroupId::Global, Question::Query(Query::Map)) };
+        let (request, _) = client.open.get_or_insert_with(|| {
+            let key = format!("k{}", self.rng.below(self.script.keys));
+            let question = if self.rng.chance_ppm(client.reads_ppm) {
+                Question::Query(Query::Get(key.clone()))
+            } else {
+                client.number.0 += 1;
+                let value = (self.rng.below(5) > 0).then(|| Bytes::from(self.rng.bits().to_string()));
+                let write = Write { key: key.clone(), value, request: Some((session, client.number)) };
+                Question::Command(Command::Write(write))
+            };
+            (self.checker.borrow().invoked((client.scope, key), question), self.now)
+        });
+        (client.scope.unwrap_or_else(|| map.group_of(Slot::of(&request.key.1))), request.question.clone())
+    }
+
+    /// Returns how long the client rests.
+    fn on_answer(&mut self, client: &mut Client, answer: Answer) -> Span {
+        let checker = &mut *self.checker.borrow_mut();
+        if let Answer::Opened(opened) = answer {
+            client.session = Some(Session { opened, nonce: 0 });
+        } else if let Answer::Map(map) = answer {
+            client.map = Some(map);
+        } else if answer == Answer::NotHere {
+            checker.coverage.wrong_groups += 1;
+            client.map = None;
+        } else if answer == Answer::NoSession {
+            // The write may have happened, or may still happen.
+            checker.coverage.sessions_forgotten += 1;
+            (client.session, client.open) = (None, None);
+        } else if let Some((request, began)) = client.open.take() {
+            checker.completed(&request, &answer);
+            if client.served.replace(began).is_some() {
+                client.longest_wait = client.longest_wait.max(Span(self.now.0 - began.0));
+            }
+            return self.rng.span(THINKING);
+        }
+        AFTER_REFUSAL
+    }
+}

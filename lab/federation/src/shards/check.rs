@@ -1,0 +1,275 @@
+//! Does a run keep the invariants?
+//!
+//! The checker sees each applied entry and each client's answers. It keeps the writes of each key in the order in which
+//! any group first applied them. As in [`crate::agents`], that order must agree with every answer and with real time.
+
+use core::fmt::Display;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::types::{Digest, RequestNumber, Time};
+use quorumscope_federation::shard::{
+    Answer, Command, Group, GroupId, MoveId, Question, Session, Slot, Value, Verdict, Write, Written,
+};
+use quorumscope_federation::types::{decode, digest};
+
+use super::{Coverage, Script};
+
+/// What every run must keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invariant {
+    /// No key has two owners.
+    #[error("at most one group accepts the commands of a key")]
+    OneGroup,
+    /// No write is done twice.
+    #[error("a request runs at most once over all groups, and always gets the same answer")]
+    AtMostOnce,
+    /// No write is lost.
+    #[error("the group that serves a key has its last write")]
+    NothingLost,
+    /// Clients see one store.
+    #[error("the history of each key is linearizable")]
+    Linearizable,
+    /// The state machine is deterministic, and snapshots are whole.
+    #[error("replicas that have applied the same entries have the same state")]
+    Agreement,
+    /// The groups recover.
+    #[error("after the faults clients are answered, moves end, the map is right, and no group keeps another's keys")]
+    Progress,
+    /// The core's own checks.
+    #[error("no Raft node stops itself")]
+    RaftRuns,
+}
+
+/// A key with its group, or with `None` if it is sharded.
+type Key = (Option<GroupId>, String);
+
+/// A get or a write that has begun.
+pub(super) struct Request {
+    pub key: Key,
+    pub question: Question,
+    /// How many writes of the key some client had seen by then.
+    floor: usize,
+}
+
+#[derive(Debug, Default)]
+struct History {
+    /// The value after each write.
+    values: Vec<Option<Value>>,
+    revision: u64,
+    /// How many of the writes some client has seen.
+    seen: usize,
+}
+
+impl History {
+    fn after(&self, writes: usize) -> Option<&Value> {
+        self.values.get(writes.checked_sub(1)?)?.as_ref()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Checker {
+    /// The first violation.
+    pub broken: Option<(Invariant, String)>,
+    pub coverage: Coverage,
+    pub lines: Vec<(Time, String)>,
+    /// The moves whose target has installed the range.
+    pub installed: BTreeSet<MoveId>,
+    now: Time,
+    /// The latest state that any replica has reached, and the digest after each entry.
+    groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
+    histories: BTreeMap<Key, History>,
+    /// Each request that has run: its group, its result, and the number of its key's writes after it.
+    done: BTreeMap<(Session, RequestNumber), (GroupId, Written, usize)>,
+}
+
+fn scope(group: GroupId) -> Option<GroupId> {
+    Some(group).filter(|group| !matches!(group, GroupId::Shard(_)))
+}
+
+impl Checker {
+    pub fn new(script: &Script) -> Self {
+        let groups = script.groups.iter().map(|(id, _)| (*id, (Group::new(*id, script.settings), Vec::new())));
+        Self { groups: groups.collect(), ..Self::default() }
+    }
+
+    pub fn group(&self, id: GroupId) -> Option<&Group> {
+        self.groups.get(&id).map(|(group, _)| group)
+    }
+
+    /// A digest of all groups' states after each of their entries.
+    pub fn digest(&self) -> Digest {
+        digest(&self.groups.values().map(|(_, digests)| digests).collect::<Vec<_>>())
+    }
+
+    pub fn advance(&mut self, now: Time) {
+        (self.now, self.coverage.events) = (now, self.coverage.events + 1);
+    }
+
+    pub fn note(&mut self, who: impl Display, what: impl Display) {
+        self.lines.push((self.now, format!("{:<7} {what}", who.to_string())));
+    }
+
+    pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
+        if !holds && self.broken.is_none() {
+            self.broken = Some((invariant, detail()));
+        }
+    }
+
+    /// A replica has applied an entry.
+    pub fn applied(&mut self, id: GroupId, entry: &Entry, group: &Group, applied: Option<&Applied>) {
+        let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
+        if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
+            let detail = || format!("two states of {id} at entry {}", entry.index);
+            return self.require(known == digest, Invariant::Agreement, detail);
+        }
+        let changed = digests.last() != Some(&digest);
+        digests.push(digest);
+        let before = core::mem::replace(latest, group.clone());
+        let answer = applied.and_then(|applied| decode(&applied.result));
+        match (decode(&entry.payload), answer) {
+            (Some(Command::Write(write)), Some(Answer::Written(written))) => {
+                self.wrote(id, write, written, group.store.revision != before.store.revision);
+            }
+            (Some(command), Some(answer)) if changed || matches!(answer, Answer::Refused(_)) => {
+                self.tell(id, group, &command, &answer);
+            }
+            _ => {}
+        }
+        if changed {
+            self.check_state(id, group);
+        }
+    }
+
+    /// A client begins a request.
+    pub fn invoked(&self, key: Key, question: Question) -> Request {
+        Request { floor: self.histories.get(&key).map_or(0, |history| history.seen), key, question }
+    }
+
+    /// A client has its answer.
+    pub fn completed(&mut self, Request { key, question, floor }: &Request, answer: &Answer) {
+        self.coverage.answers += 1;
+        let history = self.histories.entry(key.clone()).or_default();
+        let seen = match (question, answer) {
+            (Question::Query(_), Answer::Value(value)) => {
+                (*floor..=history.values.len()).find(|writes| history.after(*writes) == value.as_ref())
+            }
+            (Question::Command(Command::Write(write)), Answer::Written(written)) => {
+                let done = write.request.and_then(|request| self.done.get(&request));
+                let in_order = |writes: &usize| writes > floor || *written == Written::Full;
+                done.filter(|(_, first, _)| first == written).map(|(.., writes)| *writes).filter(in_order)
+            }
+            _ => None,
+        };
+        history.seen = history.seen.max(seen.unwrap_or(0));
+        self.require(seen.is_some(), Invariant::Linearizable, || {
+            format!("a client got {answer:?} for {} after {floor} of its writes were seen", key.1)
+        });
+    }
+
+    /// What still differs from a state of rest.
+    pub fn unsettled(&self) -> Option<String> {
+        let map = self.groups.get(&GroupId::Global)?.0.map()?;
+        if let Some(order) = map.moves().first() {
+            return Some(format!("{} does not end", order.id));
+        }
+        for (range, id) in map.ranges() {
+            let store = &self.groups.get(&id)?.0.store;
+            if !store.served().any(|served| served.start <= range.start && range.end <= served.end) {
+                return Some(format!("{id} does not serve {range}"));
+            }
+        }
+        self.groups.iter().find_map(|(id, (group, _))| {
+            let (_, key) = group.store.keys.keys().find(|(slot, _)| !group.store.serves(*slot))?;
+            Some(format!("{id} keeps {key}"))
+        })
+    }
+
+    /// `ran` says whether the write changed the group's revision.
+    fn wrote(&mut self, id: GroupId, Write { key, value, request }: Write, written: Written, ran: bool) {
+        let Some(request) = request else { return };
+        if let Some(&(first, result, _)) = self.done.get(&request) {
+            self.coverage.retries_recalled += 1;
+            self.coverage.recalled_after_a_move += u64::from(first != id);
+            return self.require(!ran && result == written, Invariant::AtMostOnce, || {
+                format!("{first} and then {id} ran request {} of session {}", request.1, request.0.opened)
+            });
+        }
+        let slot = Slot::of(&key);
+        if let Some(other) = self.rival(id, |group| group.store.serves(slot)) {
+            self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other} serves"));
+        }
+        let history = self.histories.entry((scope(id), key.clone())).or_default();
+        let mut continues = true;
+        if let Written::Done { revision, existed } = written {
+            continues = revision > history.revision && existed == history.after(history.values.len()).is_some();
+            history.values.push(value.map(|bytes| Value { bytes, revision }));
+            (history.revision, self.coverage.writes) = (revision, self.coverage.writes + 1);
+        }
+        self.done.insert(request, (id, written, history.values.len()));
+        self.require(continues, Invariant::Linearizable, || {
+            format!("a write in {id} does not follow the last of {key}")
+        });
+    }
+
+    fn check_state(&mut self, id: GroupId, group: &Group) {
+        for range in group.store.served() {
+            let overlaps = |other: &Group| other.store.served().any(|it| it.start < range.end && range.start < it.end);
+            if let Some(other) = self.rival(id, overlaps) {
+                self.require(false, Invariant::OneGroup, || format!("{id} serves {range}, and {other} some of them"));
+            }
+        }
+        let lost = self.histories.iter().filter(|((of, _), _)| *of == scope(id)).find(|((_, key), history)| {
+            let last = history.after(history.values.len());
+            matches!(group.store.get(key.clone()), Answer::Value(value) if value.as_ref() != last)
+        });
+        if let Some(key) = lost.map(|((_, key), _)| key.clone()) {
+            self.require(false, Invariant::NothingLost, || format!("{id} has another value of {key}"));
+        }
+    }
+
+    /// Another group with the same kind of keys.
+    fn rival(&self, id: GroupId, such: impl Fn(&Group) -> bool) -> Option<GroupId> {
+        let mut others = self.groups.iter().filter(|(other, _)| **other != id && scope(**other) == scope(id));
+        others.find(|(_, (group, _))| such(group)).map(|(other, _)| *other)
+    }
+
+    fn tell(&mut self, id: GroupId, group: &Group, command: &Command, answer: &Answer) {
+        let what = match (command, answer) {
+            (_, Answer::Refused(refusal)) => format!("refuses the operator: {refusal}"),
+            (Command::Split(at), _) => {
+                self.coverage.splits += 1;
+                format!("begins a new range at slot {}", at.0)
+            }
+            (Command::Move(..), _) => {
+                let Some(order) = group.map().and_then(|map| map.moves().last()) else { return };
+                format!("orders {}: {} from g{} to g{}", order.id, order.range, order.from, order.to)
+            }
+            (Command::Expect(order, _), _) => format!("expects {order}"),
+            (Command::Freeze(order, range), _) => format!("freezes {range} for {order}"),
+            (Command::Refuse(order) | Command::Install(order, _), Answer::Decided(Verdict::Refused)) => {
+                self.coverage.moves_refused += 1;
+                format!("refuses {order}")
+            }
+            (Command::Install(order, chunk), _) => {
+                self.coverage.chunks += 1;
+                self.coverage.moves_done += u64::from(chunk.next.is_none());
+                self.installed.extend(chunk.next.is_none().then_some(*order));
+                let end = if chunk.next.is_none() { ", and serves the range" } else { "" };
+                format!(
+                    "takes a chunk of {order} (keys: {}, sessions: {}){end}",
+                    chunk.keys.len(),
+                    chunk.sessions.len()
+                )
+            }
+            (Command::Record(order, Verdict::Installed), _) => format!("gives the range of {order} to the target"),
+            (Command::Record(order, Verdict::Refused), _) => format!("leaves the range of {order} with the source"),
+            (Command::Release(order, Verdict::Installed), _) => format!("drops the range of {order}"),
+            (Command::Release(order, Verdict::Refused), _) => format!("serves the range of {order} again"),
+            (Command::Finish(order), _) => format!("ends {order}"),
+            (Command::Write(_) | Command::Open | Command::Refuse(_), _) => return,
+        };
+        self.note(id, what);
+    }
+}

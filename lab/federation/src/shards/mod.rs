@@ -1,0 +1,144 @@
+//! A seeded simulation of partitioned state.
+//!
+//! Each group is the core's Raft. The network and its faults are those of [`crate::agents`]. Nodes crash, clients retry
+//! with old maps, and an operator splits and moves ranges. The checker tests each [`Invariant`] as the run goes.
+
+mod callers;
+mod check;
+mod live;
+mod scripts;
+#[cfg(test)]
+mod tests;
+mod world;
+
+use core::fmt;
+
+use quorumscope_core::types::{Digest, NodeId, Span, Time};
+use quorumscope_federation::shard::{GroupId, Settings, Slot, Stage};
+
+pub use check::Invariant;
+pub use live::{GroupState, Live, Progress};
+pub(crate) use scripts::small_chunks;
+pub use scripts::{EXAMPLE, heavy, named, witness};
+
+use crate::agents::counters;
+use crate::agents::script::{Disturbance, Nodes};
+
+/// One run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Script {
+    /// It decides all that the script leaves open.
+    pub seed: u64,
+    /// The limits, and the rules that are off.
+    pub settings: Settings,
+    /// Each group with its sorted voters.
+    pub groups: Vec<(GroupId, Vec<NodeId>)>,
+    /// Each message takes between these times.
+    pub latency: (Span, Span),
+    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    pub loss_ppm: u32,
+    /// The clients use the keys k0, k1, … below this number.
+    pub keys: u64,
+    /// Each client's group, or `None` for sharded keys; and how many of a million requests are reads.
+    pub clients: Vec<(Option<GroupId>, u32)>,
+    /// Each action happens at its time, or earlier when a mover first reaches its stage.
+    pub steps: Vec<(Time, Option<Stage>, Action)>,
+}
+
+impl Script {
+    /// The highest number of a node.
+    #[must_use]
+    pub fn nodes(&self) -> u32 {
+        self.groups.iter().flat_map(|(_, voters)| voters).map(|node| node.0).max().unwrap_or(0)
+    }
+}
+
+/// A fault, or a command of the operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// These nodes lose their memory, and start again after this time.
+    Crash(Nodes, Span),
+    /// The network loses or delays messages.
+    Disturb(Disturbance),
+    /// The operator splits a range at this slot.
+    Split(Slot),
+    /// The operator moves the range with this slot to the group of this number.
+    Move(Slot, u16),
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Crash(nodes, lasts) => write!(f, "a crash stops {nodes} for {} ms", lasts.0 / 1_000),
+            Self::Disturb(fault) => fault.fmt(f),
+            Self::Split(at) => write!(f, "the operator splits at slot {}", at.0),
+            Self::Move(slot, to) => write!(f, "the operator moves the range with slot {} to g{to}", slot.0),
+        }
+    }
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The first broken invariant, and what happened.
+    pub violation: Option<(Invariant, String)>,
+    /// The time of the violation, or the time at which the groups had settled.
+    pub ended: Time,
+    /// A digest of all that the groups have applied.
+    pub digest: Digest,
+    /// What has happened how often.
+    pub coverage: Coverage,
+    /// For each client, its longest wait for an answer after its first answer.
+    pub waits: Vec<Span>,
+    /// The script's steps, and each entry that changed the map or a move.
+    pub lines: Vec<(Time, String)>,
+}
+
+counters! {
+    /// Simulated events.
+    events,
+    /// Answers to gets and writes that reached their client.
+    answers,
+    /// Writes that happened.
+    writes,
+    /// Retries that a session answered.
+    retries_recalled,
+    /// Those of them that another group had run.
+    recalled_after_a_move,
+    /// Requests that reached a group that did not serve their key.
+    wrong_groups,
+    /// Writes whose session a group had forgotten.
+    sessions_forgotten,
+    /// Splits.
+    splits,
+    /// Chunks that a target took.
+    chunks,
+    /// Moves whose target installed the range.
+    moves_done,
+    /// Moves whose target refused the range.
+    moves_refused,
+    /// Movers that took over a move from an earlier one.
+    moves_resumed,
+    /// Faults that a stage of a move set off.
+    faults_at_stages,
+}
+
+/// Runs a script until an invariant breaks or the groups have settled after the last fault.
+#[must_use]
+pub fn run(script: &Script) -> Report {
+    world::World::new(script).run()
+}
+
+/// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
+#[must_use]
+pub fn shrink(mut script: Script) -> Script {
+    let broken = |script: &Script| run(script).violation.map(|(invariant, _)| invariant);
+    let Some(invariant) = broken(&script) else { return script };
+    for place in (0..script.steps.len()).rev() {
+        let step = script.steps.remove(place);
+        if broken(&script) != Some(invariant) {
+            script.steps.insert(place, step);
+        }
+    }
+    script
+}

@@ -1,0 +1,118 @@
+//! The written scripts, and scripts from seeds.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::shard::{GroupId, Map, Rule, SLOTS, Settings, Slot, Stage};
+
+use super::{Action, Invariant, Script};
+use crate::agents::draw::Dice;
+use crate::agents::script::{Disturbance, Nodes, Traffic};
+
+/// The name of the example: a range splits, and the driving node dies while one part moves.
+pub const EXAMPLE: &str = "range-moves";
+
+/// The example, or the witness of the rule of this name.
+#[must_use]
+pub fn named(name: &str) -> Option<Script> {
+    let witness = Rule::ALL.iter().find(|rule| rule.name() == name).map(|rule| witness(*rule).0);
+    witness.or_else(|| (name == EXAMPLE).then(|| killed(1, Nodes::of(&[1]), Stage::Install)))
+}
+
+/// A script that passes with all rules, and the invariant that it breaks without this one.
+///
+/// n1 is the global group, n2 the source and n3 the target. One client writes one key, whose range moves.
+#[must_use]
+pub fn witness(rule: Rule) -> (Script, Invariant) {
+    let slot = Slot::of("k0");
+    let (from, to) = if Map::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
+    let lose = |from, to, lasts_ms| {
+        let (from, to, lasts) = (Nodes::of(&[from]), Nodes::of(&[to]), Span::from_millis(lasts_ms));
+        Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, lasts })
+    };
+    let (fault, invariant) = match rule {
+        // The client hears nothing of the move, and comes back to the source with its old map.
+        Rule::CheckAtApply => ((time(2_000), None, lose(0, 2, 1_500)), Invariant::OneGroup),
+        // The target installs the range, and the mover does not hear of it.
+        Rule::ThawAfterRefuse => ((time(4_000), Some(Stage::Install), lose(3, 1, 7_000)), Invariant::OneGroup),
+        // The source runs a write, and the client does not hear of it.
+        Rule::SessionsTravel => ((time(2_000), None, lose(2, 0, 1_500)), Invariant::AtMostOnce),
+    };
+    let groups = [GroupId::Global, GroupId::Shard(from), GroupId::Shard(to)];
+    let script = Script {
+        groups: groups.into_iter().zip((1..).map(|node| vec![NodeId(node)])).collect(),
+        keys: 1,
+        clients: vec![(None, 0)],
+        steps: vec![fault, (time(2_500), None, Action::Move(slot, to))],
+        ..calm(1, 2)
+    };
+    (script, invariant)
+}
+
+/// Three nodes vote in all groups. Two clients use sharded keys, one the global keys, and one those of n3.
+pub(super) fn calm(seed: u64, shards: u16) -> Script {
+    let shared = (1..=shards).map(GroupId::Shard).chain([GroupId::Global]);
+    let local = GroupId::Local(NodeId(3));
+    Script {
+        seed,
+        settings: Settings::new(shards),
+        groups: shared.map(|id| (id, (1..=3).map(NodeId).collect())).chain([(local, vec![NodeId(3)])]).collect(),
+        latency: (Span::from_millis(1), Span::from_millis(5)),
+        loss_ppm: 0,
+        keys: 12,
+        clients: vec![(None, 0), (None, 500_000), (Some(GroupId::Global), 500_000), (Some(local), 500_000)],
+        steps: Vec::new(),
+    }
+}
+
+/// A split and a move in several chunks, with these nodes killed at this stage. n1 drives, n2 leads the source, and n3
+/// leads the target.
+pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
+    let at = Slot(SLOTS / 8);
+    let steps = vec![
+        (time(3_500), None, Action::Split(at)),
+        (time(4_000), None, Action::Move(at, 2)),
+        (time(6_000), Some(stage), Action::Crash(nodes, Span::from_millis(1_500))),
+    ];
+    Script { steps, ..small_chunks(seed, 2) }
+}
+
+/// A calm run in which a range travels in several chunks.
+pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
+    Script { settings: Settings { chunk_bytes: 200, ..Settings::new(shards) }, ..calm(seed, shards) }
+}
+
+/// Two to four shards on three to five nodes, with tight limits, and 12 to 24 faults and commands in ten seconds.
+#[must_use]
+pub fn heavy(seed: u64) -> Script {
+    let mut dice = Dice(Rng::new(seed, 4));
+    let (nodes, shards) = (dice.pick([3, 3, 4, 5]), dice.number(2, 4));
+    let mut script = calm(seed, shards as u16);
+    for (_, voters) in script.groups.iter_mut().filter(|(id, _)| matches!(id, GroupId::Shard(_))) {
+        let first = dice.number(1, nodes - 2);
+        *voters = (first..first + dice.pick([3, 3, 3, 1])).map(NodeId).collect();
+    }
+    script.settings.chunk_bytes = dice.pick([1, 200, 4_096]);
+    script.settings.group_bytes = dice.pick([500, 1 << 20, 1 << 20]);
+    script.settings.sessions = dice.pick([3, 64, 64]);
+    script.clients.extend([(None, 0), (None, 200_000), (None, 1_000_000)]);
+    (script.latency, script.loss_ppm) = ((Span(200), dice.millis(1, 30)), dice.pick([0, 10_000, 50_000]));
+    for _ in 0..12 + seed % 13 {
+        let (node, slot) = (NodeId(dice.number(1, nodes)), Slot(dice.number(0, SLOTS - 1)));
+        let lasts = if dice.one_in(6) { dice.millis(5_000, 8_000) } else { dice.millis(20, 2_500) };
+        let action = match dice.number(1, 20) {
+            1..=3 => Action::Crash(Nodes::of(&[node.0]), lasts),
+            4 => Action::Crash(Nodes(dice.0.below(1 << nodes) << 1 | 1 << node.0), lasts),
+            5..=9 => Action::Disturb(Disturbance { traffic: Traffic::Any, lasts, ..dice.disturbance(nodes, node) }),
+            10..=11 => Action::Split(slot),
+            _ => Action::Move(slot, dice.number(1, shards) as u16),
+        };
+        let is_fault = matches!(action, Action::Crash(..) | Action::Disturb(_));
+        let stage = (is_fault && dice.one_in(3)).then(|| dice.pick(Stage::ALL));
+        script.steps.push((Time(0) + dice.millis(1_000, 11_000), stage, action));
+    }
+    script
+}
+
+pub(super) fn time(ms: u64) -> Time {
+    Time(0) + Span::from_millis(ms)
+}
