@@ -48,6 +48,7 @@
 //! Each layer imports only the layers before it.
 //!
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
+//!    [`sim`] has the clocks, disks and events of simulators.
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: what the Byzantine protocols share.
 //! 4. [`machine`]: state machines and client sessions. [`executor`] runs them in memory.
@@ -77,6 +78,7 @@ pub mod record;
 pub mod replica;
 pub mod rng;
 pub mod rules;
+pub mod sim;
 pub mod snapshot;
 pub mod storage;
 pub mod types;

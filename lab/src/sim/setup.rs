@@ -7,9 +7,9 @@ use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
+use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term};
 
-use super::clock::TRUE_RATE_PPM;
 use super::given::{self, InvalidStart};
 pub use super::network::{Between, Network};
 use crate::keys::{Keys, Scheme};

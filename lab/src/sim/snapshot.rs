@@ -4,9 +4,9 @@
 
 use quorumscope_core::few;
 use quorumscope_core::record::AnyMessage;
+use quorumscope_core::sim::lowest_changed;
 use quorumscope_core::types::{LogIndex, RequestNumber};
 
-use super::disk::lowest_changed;
 use super::network::{Flight, Packet};
 use super::subject::Subject;
 use super::world::{Node, World};

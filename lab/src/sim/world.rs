@@ -7,6 +7,7 @@
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::few;
+use quorumscope_core::sim::{Clock, Disk};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
@@ -24,9 +25,7 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, T
 
 use super::NodeFace;
 use super::client::Client;
-use super::clock::Clock;
 use super::coverage::Coverage;
-use super::disk::Disk;
 use super::network::Links;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
@@ -188,7 +187,7 @@ where
                 .map(Arc::new),
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
-            clock: own(*id).map_or_else(Clock::new, |own| Clock::of(own.skew, own.rate_ppm)),
+            clock: own(*id).map_or_else(Clock::default, |own| Clock::of(own.skew, own.rate_ppm)),
             protocol: None,
             hard: None,
             disk: disk(*id),

@@ -5,6 +5,7 @@
 
 use quorumscope_core::few;
 use quorumscope_core::replica::epoch;
+use quorumscope_core::sim::lowest_changed;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
@@ -15,7 +16,7 @@ use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, change_log};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Ticket, Time};
 
-use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, lowest_changed, see_asked, see_heard};
+use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, see_asked, see_heard};
 use crate::view::{
     ClockView, Content, ConvictedView, Heard, Liveness, MessageView, NodeView, OperationView, View, Violation,
     WaitingMessage,

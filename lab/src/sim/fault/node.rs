@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Command, DropReason, NodeState, NodeStatus};
+use quorumscope_core::sim::{Clock, HANGS};
 use quorumscope_core::snapshot::Base;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
 
 use super::{CommandError, MAX_RATE_PPM, millis, percent};
-use crate::sim::clock::Clock;
-use crate::sim::disk::HANGS;
 use crate::sim::execute::tag;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;

@@ -4,34 +4,37 @@
 //! its last setting; its wall clock runs with it. Integer arithmetic only, so
 //! that every machine gets the same readings.
 
-use quorumscope_core::types::{Mono, Now, Span, Time, Wall};
+use crate::types::{Mono, Now, Span, Time, Wall};
 
 /// The rate of a perfect clock, in parts per million of global time.
 pub const TRUE_RATE_PPM: u32 = 1_000_000;
 
 /// A node's clocks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+pub struct Clock {
     /// Global time of the last setting.
-    pub(crate) at: Time,
+    pub at: Time,
     /// The monotonic clock's reading at that time.
-    pub(crate) mono: Mono,
+    pub mono: Mono,
     wall: Wall,
     /// Parts per million of global time.
-    pub(crate) rate_ppm: u32,
+    pub rate_ppm: u32,
+}
+
+impl Default for Clock {
+    /// A true clock at the start of a run.
+    fn default() -> Self {
+        Self { at: Time(0), mono: Mono(0), wall: Wall(0), rate_ppm: TRUE_RATE_PPM }
+    }
 }
 
 impl Clock {
-    /// A true clock at the start of a run.
-    pub(crate) fn new() -> Self {
-        Self { at: Time(0), mono: Mono(0), wall: Wall(0), rate_ppm: TRUE_RATE_PPM }
+    /// A clock that starts ahead by `skew`, and runs at its own rate.
+    pub fn of(skew: Span, rate_ppm: u32) -> Self {
+        Self { mono: Mono(skew.0), wall: Wall(skew.0), rate_ppm, ..Self::default() }
     }
 
-    /// The same, ahead by so much and at its own rate.
-    pub(crate) fn of(skew: Span, rate_ppm: u32) -> Self {
-        Self { mono: Mono(skew.0), wall: Wall(skew.0), rate_ppm, ..Self::new() }
-    }
-
+    #[inline]
     fn elapsed(&self, now: Time) -> Span {
         let span = (now - self.at).0;
         if self.rate_ppm == TRUE_RATE_PPM {
@@ -43,13 +46,15 @@ impl Clock {
     }
 
     /// Both readings at global time `now`.
-    pub(crate) fn read(&self, now: Time) -> Now {
+    #[inline]
+    pub fn read(&self, now: Time) -> Now {
         let elapsed = self.elapsed(now);
         Now { mono: self.mono + elapsed, wall: self.wall + elapsed }
     }
 
     /// The first global time at which the monotonic clock reads at least `mono`.
-    pub(crate) fn when(&self, mono: Mono) -> Time {
+    #[inline]
+    pub fn when(&self, mono: Mono) -> Time {
         let span = (mono - self.mono).0;
         if self.rate_ppm == TRUE_RATE_PPM {
             return self.at + Span(span);
@@ -65,20 +70,20 @@ impl Clock {
     }
 
     /// Moves both clocks forward.
-    pub(crate) fn skew(&mut self, now: Time, by: Span) {
+    pub fn skew(&mut self, now: Time, by: Span) {
         self.settle(now);
         self.mono = self.mono + by;
         self.wall = self.wall + by;
     }
 
     /// Moves the monotonic clock forward to `mono`; it never goes back.
-    pub(crate) fn advance_to(&mut self, now: Time, mono: Mono) {
+    pub fn advance_to(&mut self, now: Time, mono: Mono) {
         self.settle(now);
         self.mono = self.mono.max(mono);
     }
 
     /// Lets the clock go on at another rate.
-    pub(crate) fn drift(&mut self, now: Time, rate_ppm: u32) {
+    pub fn drift(&mut self, now: Time, rate_ppm: u32) {
         self.settle(now);
         self.rate_ppm = rate_ppm;
     }
@@ -91,7 +96,7 @@ mod tests {
     #[test]
     fn a_deadline_is_reached_at_the_first_instant_at_which_the_clock_reads_it() {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
-            let mut clock = Clock::new();
+            let mut clock = Clock::default();
             clock.drift(Time(17), rate);
             let due = clock.when(Mono(1_234));
             assert!(clock.read(due).mono >= Mono(1_234));
@@ -101,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_clock_never_goes_back() {
-        let mut clock = Clock::new();
+        let mut clock = Clock::default();
         clock.skew(Time(10), Span(100));
         clock.advance_to(Time(20), Mono(5));
         assert_eq!(clock.read(Time(20)).mono, Mono(120));

@@ -7,29 +7,29 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::rng::Rng;
-use quorumscope_core::storage::{DiskImage, Gap, Hard, Write};
-use quorumscope_core::types::{LogIndex, RecordId, Span, Ticket, Time};
+use crate::rng::Rng;
+use crate::storage::{DiskImage, Gap, Hard, Write};
+use crate::types::{LogIndex, RecordId, Span, Ticket, Time};
 
 /// The sync latency of a hung disk: longer than any run.
 pub const HANGS: Span = Span::from_secs(3_600);
 
 /// A write that is not durable yet, and the record that began it.
 #[derive(Clone, Debug)]
-pub(crate) struct Pending<H> {
+pub struct Pending<H> {
     /// The write.
-    pub(crate) write: Write<H>,
+    pub write: Write<H>,
     /// Its record.
-    pub(crate) began: RecordId,
+    pub began: RecordId,
 }
 
 /// One node's disk.
 #[derive(Clone, Debug)]
-pub(crate) struct Disk<H> {
+pub struct Disk<H> {
     /// What is durable; shared by forked worlds until it changes.
-    pub(crate) image: Arc<DiskImage<H>>,
+    pub image: Arc<DiskImage<H>>,
     /// Writes to come, in the order of their tickets.
-    pub(crate) pending: VecDeque<Pending<H>>,
+    pub pending: VecDeque<Pending<H>>,
     /// How many of them the sync under way covers; 0 while the disk is idle.
     syncing: usize,
     /// When that sync began.
@@ -37,28 +37,29 @@ pub(crate) struct Disk<H> {
     /// When it ends.
     due: Time,
     /// How long a sync takes.
-    pub(crate) latency: (Span, Span),
+    pub latency: (Span, Span),
     /// The last durable ticket of this incarnation.
-    pub(crate) durable: Option<Ticket>,
+    pub durable: Option<Ticket>,
     /// Whether a hard state was ever written durably.
-    pub(crate) has_hard: bool,
+    pub has_hard: bool,
     /// Hard states that became durable and that the checkers have not seen yet.
-    pub(crate) synced: Vec<H>,
+    pub synced: Vec<H>,
 }
 
 /// What a completed sync made durable.
-pub(crate) struct Completed {
+#[derive(Debug)]
+pub struct Completed {
     /// The last of its tickets.
-    pub(crate) ticket: Ticket,
+    pub ticket: Ticket,
     /// The record that began that write.
-    pub(crate) began: RecordId,
+    pub began: RecordId,
     /// The lowest index after the log's base that it changed, where it changed the log.
-    pub(crate) from: Option<LogIndex>,
+    pub from: Option<LogIndex>,
 }
 
 impl<H: Hard> Disk<H> {
     /// A disk that holds `image`.
-    pub(crate) fn new(image: DiskImage<H>, latency: (Span, Span)) -> Self {
+    pub fn new(image: DiskImage<H>, latency: (Span, Span)) -> Self {
         let image = Arc::new(image);
         let (since, due) = (Time(0), Time(0));
         Self {
@@ -75,12 +76,12 @@ impl<H: Hard> Disk<H> {
     }
 
     /// Queues a write.
-    pub(crate) fn write(&mut self, write: Write<H>, began: RecordId) {
+    pub fn write(&mut self, write: Write<H>, began: RecordId) {
         self.pending.push_back(Pending { write, began });
     }
 
     /// Begins a sync where the disk is idle and writes wait; returns when it ends.
-    pub(crate) fn begin_sync(&mut self, now: Time, rng: &mut Rng) -> Option<Time> {
+    pub fn begin_sync(&mut self, now: Time, rng: &mut Rng) -> Option<Time> {
         if self.syncing > 0 || self.pending.is_empty() {
             return None;
         }
@@ -91,12 +92,12 @@ impl<H: Hard> Disk<H> {
     }
 
     /// Since when writes wait for it; `None` where none does.
-    pub(crate) fn waits_since(&self) -> Option<Time> {
+    pub fn waits_since(&self) -> Option<Time> {
         (!self.pending.is_empty()).then_some(self.since)
     }
 
     /// From here on a sync takes so long. Returns the new end of the one under way, where that would take longer.
-    pub(crate) fn set_latency(&mut self, now: Time, latency: (Span, Span)) -> Option<Time> {
+    pub fn set_latency(&mut self, now: Time, latency: (Span, Span)) -> Option<Time> {
         self.latency = latency;
         let latest = now + latency.1;
         let is_late = self.syncing > 0 && self.due > latest;
@@ -107,7 +108,7 @@ impl<H: Hard> Disk<H> {
     }
 
     /// Makes durable what the sync under way covers. `None` where none ends now.
-    pub(crate) fn complete(&mut self, now: Time) -> Option<Result<Completed, Gap>> {
+    pub fn complete(&mut self, now: Time) -> Option<Result<Completed, Gap>> {
         if now < self.due {
             return None;
         }
@@ -140,7 +141,7 @@ impl<H: Hard> Disk<H> {
 
     /// The power is gone: a prefix of the pending writes reaches the disk, the rest is lost. Returns the last
     /// ticket that survived, where writes were pending, and how many were lost.
-    pub(crate) fn crash(&mut self, rng: &mut Rng) -> Result<(Option<Ticket>, u64), Gap> {
+    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<Ticket>, u64), Gap> {
         self.syncing = 0;
         if self.pending.is_empty() {
             return Ok((None, 0));
@@ -157,7 +158,7 @@ impl<H: Hard> Disk<H> {
 }
 
 /// The lowest index that a write changes.
-pub(crate) fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
+pub fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
     match (write.truncate, write.append.first().map(|entry| entry.index)) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (a, b) => a.or(b),
@@ -167,9 +168,9 @@ pub(crate) fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::entry::Entries;
-    use quorumscope_core::membership::Membership;
-    use quorumscope_core::types::{Incarnation, NodeId};
+    use crate::entry::Entries;
+    use crate::membership::Membership;
+    use crate::types::{Incarnation, NodeId};
 
     /// The number of the last write.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
