@@ -2,12 +2,13 @@
 
 mod shards;
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::fs::File;
 use std::io::Read as _;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -16,18 +17,18 @@ use std::time::Instant;
 use quorumscope_core::types::{Span, Time};
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::detector::Phi;
-use quorumscope_federation::rules::{Rule, Rules};
+use quorumscope_federation::rules::{NotARule, Rule, Rules};
 use quorumscope_federation::shard;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation_lab::agents::measure::detector::{self, Method};
 use quorumscope_federation_lab::agents::measure::{scheduler, topology};
-use quorumscope_federation_lab::agents::{self, Coverage, Options, Report, Script, draw, named};
+use quorumscope_federation_lab::agents::{self, Options, Script, draw, named};
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};
+use quorumscope_federation_lab::sim::Report;
 
 use crate::failure::Failure;
 use crate::number::whole;
 use crate::report::{exit_code, print};
-use shards::Switch;
 
 /// Simulate a federation of agents, or show and change the nodes of a running one
 #[derive(Debug, clap::Args)]
@@ -75,8 +76,8 @@ struct Run {
     #[arg(long, conflicts_with_all = ["script", "kills"])]
     shards: bool,
     /// Switch a rule off
-    #[arg(long, value_name = "RULE")]
-    without: Vec<Switch>,
+    #[arg(long, value_name = "RULE", value_parser = rule_name)]
+    without: Vec<String>,
     /// First drop the steps that a failure does not need
     #[arg(long)]
     shrink: bool,
@@ -100,8 +101,8 @@ struct Explore {
     #[arg(long, conflicts_with = "migration")]
     shards: bool,
     /// Switch a rule off
-    #[arg(long, value_name = "RULE")]
-    without: Vec<Switch>,
+    #[arg(long, value_name = "RULE", value_parser = rule_name)]
+    without: Vec<String>,
     /// The number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
     jobs: Option<usize>,
@@ -138,9 +139,19 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn options(without: &[Switch]) -> Options {
-    let rules = without.iter().filter_map(Switch::of_agents).fold(Rules::default(), Rules::without);
-    Options { rules, ..Options::default() }
+/// Accepts the name of a rule of either simulation.
+fn rule_name(name: &str) -> Result<String, NotARule> {
+    Rule::from_str(name).map(drop).or(shard::Rule::from_str(name).map(drop))?;
+    Ok(name.to_owned())
+}
+
+/// The rules of one simulation among these names. A rule of the other one has no effect on it.
+fn rules<R: FromStr>(names: &[String]) -> impl Iterator<Item = R> {
+    names.iter().filter_map(|name| name.parse().ok())
+}
+
+fn options(without: &[String]) -> Options {
+    Options { rules: rules(without).fold(Rules::default(), Rules::without), ..Options::default() }
 }
 
 /// The script of a seed: a case of killed moves, numbered from 1, or heavy faults in one cluster or in regions.
@@ -175,7 +186,7 @@ fn tell(run: &Run) -> Result<ExitCode, Failure> {
     }
     let report =
         agents::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.without) });
-    print(&time_line(&report))?;
+    print(&time_line(&report, &totals(&report)))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
@@ -188,11 +199,11 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
     read.map_err(|error| Failure::reading(path, &error))?;
     let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
     if scenario::ShardScenario::is_meant(&text) {
-        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?, run);
+        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run);
     }
     let mut scenario = Scenario::read(&text).map_err(wrong)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
-    scenario.without.extend(run.without.iter().filter_map(Switch::of_agents));
+    scenario.without.extend(rules::<Rule>(&run.without));
     let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
     player.run_until(player.scenario().end);
     let (mut text, mut failed) = (String::new(), false);
@@ -206,7 +217,7 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
             writeln!(text, "{:<9}  {} {}", "question", question.ask, answer.map_or("No choice came true", |it| &it.0));
     }
     let report = player.report();
-    print(&(time_line(&report) + &text))?;
+    print(&(time_line(&report, &totals(&report)) + &text))?;
     Ok(exit_code(failed || report.violation.is_some(), false))
 }
 
@@ -214,7 +225,12 @@ fn seconds(time: Time) -> String {
     format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000)
 }
 
-fn time_line(report: &Report) -> String {
+fn totals(report: &agents::Report) -> String {
+    format!("{} answers, {} records", report.coverage.answers, report.coverage.records)
+}
+
+/// The last line has the violation, or else the `totals`.
+fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> String {
     let mut text = String::new();
     let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
     let regions = (1..).zip(&report.regions).map(|(number, lines)| (format!("region {number}  "), lines));
@@ -226,12 +242,19 @@ fn time_line(report: &Report) -> String {
         let indent = format!("\n{}", " ".repeat(21 + level.len()));
         let _ = writeln!(text, "{}  {level}{}", seconds(*time), line.to_string().replace('\n', &indent));
     }
-    let Coverage { answers, records, .. } = report.coverage;
     let _ = match &report.violation {
         Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
-        None => writeln!(text, "{}  all invariants hold: {answers} answers, {records} records", seconds(report.ended)),
+        None => writeln!(text, "{}  all invariants hold: {totals}", seconds(report.ended)),
     };
     text
+}
+
+/// One run of a sweep: its counters, and what failed.
+type Outcome = (Vec<(String, u64)>, Option<String>);
+
+fn outcome<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String, u64)>) -> Outcome {
+    counters.insert(0, ("events".into(), report.events));
+    (counters, report.violation.as_ref().map(ToString::to_string))
 }
 
 fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
@@ -244,7 +267,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
             return shards::explore(explore, seed);
         }
         let report = agents::run(&drawn(seed, case, explore.regions), &options);
-        (report.coverage.counters(), report.violation.map(|violation| violation.to_string()))
+        outcome(&report, report.coverage.counters())
     };
     // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.
     let work = || {
@@ -276,7 +299,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         replay.extend(case.map(|case| format!(" --kills {case}")));
         replay.extend(explore.regions.then_some(" --regions"));
         replay.extend(explore.shards.then_some(" --shards"));
-        replay.extend(explore.without.iter().map(|rule| format!(" --without {}", rule.name())));
+        replay.extend(explore.without.iter().map(|rule| format!(" --without {rule}")));
         print(&format!("seed {seed} FAILED: {violation}\nreplay: {replay} --shrink\n"))?;
         return Ok(exit_code(true, false));
     }

@@ -228,8 +228,7 @@ fn rows(list: &Value) -> String {
         cells[7] = waiting(&agent["mailbox"]);
         // Only the global level knows the name of a global agent.
         cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
-        cells[4] =
-            agent["epoch"].as_u64().map(|epoch| Epoch(epoch).to_string().replace("epoch ", "")).unwrap_or_default();
+        cells[4] = agent["epoch"].as_u64().map(|epoch| Epoch(epoch).number()).unwrap_or_default();
         // Twelve digits tell digests apart.
         cells[2] = cells[2].chars().take(12).collect();
         cells

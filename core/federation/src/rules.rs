@@ -3,8 +3,6 @@
 //! Each rule has a witness: a scripted run that fails without the rule and passes with it. The rules of the protocols
 //! are in the core, which keeps their numbers to itself; so this crate has a list of its own.
 
-use core::fmt;
-
 pub use quorumscope_core::rules::RuleKind;
 
 macro_rules! rules {
@@ -35,6 +33,40 @@ macro_rules! rules {
             #[must_use]
             pub fn kind(self) -> RuleKind {
                 match self { $(Self::$rule => RuleKind::$kind,)* }
+            }
+        }
+
+        impl core::fmt::Display for Rule {
+            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                f.write_str(self.name())
+            }
+        }
+
+        impl core::str::FromStr for Rule {
+            type Err = $crate::rules::NotARule;
+
+            fn from_str(text: &str) -> Result<Self, $crate::rules::NotARule> {
+                Self::ALL.iter().copied().find(|rule| rule.name() == text).ok_or($crate::rules::NotARule)
+            }
+        }
+
+        /// Which rules hold. By default all do.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        pub struct Rules {
+            off: u64,
+        }
+
+        impl Rules {
+            /// The same with one rule switched off.
+            #[must_use]
+            pub fn without(self, rule: Rule) -> Self {
+                Self { off: self.off | 1 << rule as u32 }
+            }
+
+            /// Whether `rule` holds.
+            #[must_use]
+            pub fn on(self, rule: Rule) -> bool {
+                self.off & 1 << rule as u32 == 0
             }
         }
     };
@@ -140,41 +172,7 @@ rules! {
     SilentRegionIsSuspect = "silent-region-is-suspect", Liveness;
 }
 
-impl fmt::Display for Rule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl core::str::FromStr for Rule {
-    type Err = NotARule;
-
-    fn from_str(text: &str) -> Result<Self, NotARule> {
-        Self::ALL.iter().copied().find(|rule| rule.name() == text).ok_or(NotARule)
-    }
-}
-
 /// A text that names no rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no rule has this name: `quorumscope federation rules` lists them")]
 pub struct NotARule;
-
-/// Which rules hold. By default all do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rules {
-    off: u64,
-}
-
-impl Rules {
-    /// The same with one rule switched off.
-    #[must_use]
-    pub fn without(self, rule: Rule) -> Self {
-        Self { off: self.off | 1 << rule as u32 }
-    }
-
-    /// Whether `rule` holds.
-    #[must_use]
-    pub fn on(self, rule: Rule) -> bool {
-        self.off & 1 << rule as u32 == 0
-    }
-}

@@ -83,14 +83,20 @@ impl fmt::Display for AgentId {
 
 impl fmt::Display for Epoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.parts() {
-            (Self(0), own) => write!(f, "epoch {own}"),
-            (Self(global), own) => write!(f, "epoch {global}.{own}"),
-        }
+        write!(f, "epoch {}", self.number())
     }
 }
 
 impl Epoch {
+    /// Its number as people read it: `2`, or `3.1` for the first epoch of a region in the global epoch 3.
+    #[must_use]
+    pub fn number(self) -> String {
+        match self.parts() {
+            (Self(0), own) => own.to_string(),
+            (Self(global), own) => format!("{global}.{own}"),
+        }
+    }
+
     /// A region that holds this global epoch counts its own epochs from here. They lie below those of the next one.
     #[must_use]
     pub fn in_region(self) -> Self {

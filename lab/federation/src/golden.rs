@@ -6,8 +6,7 @@
 use std::fs;
 use std::ops::Range;
 
-use quorumscope_core::types::{Digest, Time};
-
+use crate::sim::Report;
 use crate::sweep::is_whole;
 
 /// The seeds of one kind. The quick tier runs the first eight.
@@ -16,8 +15,8 @@ pub fn seeds(count: u64) -> Range<u64> {
 }
 
 /// The line of one run.
-pub fn line(name: &str, digest: Digest, events: u64, ended: Time) -> String {
-    format!("{name} {digest} {events} {}\n", ended.0)
+pub fn line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
+    format!("{name} {} {} {}\n", report.digest, report.events, report.ended.0)
 }
 
 /// Compares lines with `digests-<kind>.txt`. The quick tier may leave lines out.

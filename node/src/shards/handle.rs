@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::LogIndex;
-use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Move, Mover, Off, Query, Question, Usage, Write};
+use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Move, Mover, Query, Question, Rules, Usage, Write};
 use quorumscope_federation::types::{decode, encode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -107,7 +107,7 @@ impl Handle {
     pub(super) async fn drive(self, order: Move) {
         tracing::info!(id = order.id.0, range = %order.range, from = order.from, to = order.to, "drives a move");
         let clock = Clock::since_epoch(0);
-        let mut mover = Mover::new(order, Off::default(), clock.now().mono);
+        let mut mover = Mover::new(order, Rules::default(), clock.now().mono);
         while let Some((_, group, question)) = mover.question(clock.now().mono) {
             match self.ask(|_| group, question, Instant::now() + ATTEMPT).await {
                 Ok((_, answer)) => mover.on_answer(clock.now().mono, answer),

@@ -2,11 +2,11 @@
 //!
 //! This build is not optimised, so it replays a part of each file. The native tests replay all.
 
-use quorumscope_core::types::{Digest, Time};
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::shard;
 use quorumscope_federation_lab::agents::{self, Options, draw, named};
 use quorumscope_federation_lab::shards;
+use quorumscope_federation_lab::sim::Report;
 use wasm_bindgen_test::wasm_bindgen_test;
 
 const GOLDEN_AGENTS: &str = concat!(
@@ -18,16 +18,15 @@ const GOLDEN_SHARDS: &str = concat!(
     include_str!("../../../tests/golden/digests-shards-witnesses.txt"),
 );
 
-fn check(golden: &str, name: &str, digest: Digest, events: u64, ended: Time) {
-    let line = format!("{name} {digest} {events} {}", ended.0);
+fn check<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {
+    let line = format!("{name} {} {} {}", report.digest, report.events, report.ended.0);
     assert!(golden.lines().any(|golden| golden == line), "{line}");
 }
 
 #[wasm_bindgen_test]
 fn runs_of_agents_have_their_golden_digests() {
     let replay = |name: &str, script: agents::Script, rules: Rules| {
-        let report = agents::run(&script, &Options { rules, ..Options::default() });
-        check(GOLDEN_AGENTS, name, report.digest, report.coverage.events, report.ended);
+        check(GOLDEN_AGENTS, name, &agents::run(&script, &Options { rules, ..Options::default() }));
     };
     (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), draw::heavy(seed), Rules::default()));
     replay("regions-0", draw::regions(0), Rules::default());
@@ -39,15 +38,12 @@ fn runs_of_agents_have_their_golden_digests() {
 
 #[wasm_bindgen_test]
 fn runs_of_shards_have_their_golden_digests() {
-    let replay = |name: &str, script: &shards::Script| {
-        let report = shards::run(script);
-        check(GOLDEN_SHARDS, name, report.digest, report.coverage.events, report.ended);
-    };
+    let replay = |name: &str, script: &shards::Script| check(GOLDEN_SHARDS, name, &shards::run(script));
     (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), &shards::heavy(seed)));
     for rule in shard::Rule::ALL {
         let (mut script, _) = shards::witness(*rule);
         replay(rule.name(), &script);
-        script.settings.off = [*rule].into_iter().collect();
-        replay(&format!("without-{}", rule.name()), &script);
+        script.settings.rules = script.settings.rules.without(*rule);
+        replay(&format!("without-{rule}"), &script);
     }
 }

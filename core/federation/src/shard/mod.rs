@@ -122,15 +122,15 @@ pub struct Settings {
     pub chunk_bytes: u64,
     /// A group remembers this many sessions.
     pub sessions: u32,
-    /// The rules that a simulation has switched off.
-    pub off: Off,
+    /// The rules that hold. Only a simulation switches any off.
+    pub rules: Rules,
 }
 
 impl Settings {
     /// The limits of a server. A chunk that ends with a value of 512 KiB still fits an entry of 1 MiB.
     #[must_use]
     pub fn new(shards: u16) -> Self {
-        Self { shards, group_bytes: 64 << 20, chunk_bytes: 256 << 10, sessions: 16_384, off: Off::default() }
+        Self { shards, group_bytes: 64 << 20, chunk_bytes: 256 << 10, sessions: 16_384, rules: Rules::default() }
     }
 }
 
@@ -141,20 +141,4 @@ rules! {
     ThawAfterRefuse = "thaw-after-refuse", Safety;
     /// The sessions of the source travel with a range.
     SessionsTravel = "sessions-travel", Safety;
-}
-
-/// A set of rules that do not hold.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Off(u8);
-
-impl Off {
-    fn has(self, rule: Rule) -> bool {
-        self.0 & 1 << rule as u8 != 0
-    }
-}
-
-impl FromIterator<Rule> for Off {
-    fn from_iter<I: IntoIterator<Item = Rule>>(rules: I) -> Self {
-        Self(rules.into_iter().fold(0, |set, rule| set | 1 << rule as u8))
-    }
 }

@@ -6,7 +6,7 @@
 
 use quorumscope_core::types::{Mono, Span};
 
-use super::{Answer, Command, Cursor, GroupId, Move, Off, Query, Question, Rule, Verdict};
+use super::{Answer, Command, Cursor, GroupId, Move, Query, Question, Rule, Rules, Verdict};
 
 /// After this long without an answer the mover asks the target to refuse the range.
 const PATIENCE: Span = Span::from_secs(5);
@@ -46,7 +46,7 @@ impl Stage {
 #[derive(Clone, Debug)]
 pub struct Mover {
     order: Move,
-    off: Off,
+    rules: Rules,
     /// `None` at the end.
     next: Option<(Stage, Question)>,
     /// The chunk that the target wants.
@@ -58,8 +58,8 @@ pub struct Mover {
 impl Mover {
     /// Begins or resumes a move of the map.
     #[must_use]
-    pub fn new(order: Move, off: Off, now: Mono) -> Self {
-        let mut mover = Self { order, off, next: None, cursor: None, frozen: false, answered: now };
+    pub fn new(order: Move, rules: Rules, now: Mono) -> Self {
+        let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, answered: now };
         match order.verdict {
             None => mover.command(Stage::Expect, Command::Expect(order.id, order.range)),
             Some(verdict) => mover.on_answer(now, Answer::Recorded(verdict)),
@@ -70,11 +70,11 @@ impl Mover {
     /// What to ask now, and whom. `None`: this mover has ended.
     pub fn question(&mut self, now: Mono) -> Option<(Stage, GroupId, Question)> {
         if self.order.verdict.is_none() && self.next.is_some() && now >= self.answered + PATIENCE {
-            if self.off.has(Rule::ThawAfterRefuse) {
-                self.on_answer(now, Answer::Decided(Verdict::Refused));
-            } else {
+            if self.rules.on(Rule::ThawAfterRefuse) {
                 // The last chunk may be on its way, so only the target's log can say that the move has failed.
                 self.command(Stage::Install, Command::Refuse(self.order.id));
+            } else {
+                self.on_answer(now, Answer::Decided(Verdict::Refused));
             }
         }
         let (stage, question) = self.next.clone()?;

@@ -84,7 +84,7 @@ impl Store {
     /// The sender's map may be old, and a `Freeze` may precede the write in the log. So the check is here.
     pub(super) fn write(&mut self, Write { key, value, request }: Write, settings: &Settings) -> Answer {
         let place = (Slot::of(&key), key);
-        if !self.serves(place.0) && !settings.off.has(Rule::CheckAtApply) {
+        if !self.serves(place.0) && settings.rules.on(Rule::CheckAtApply) {
             return Answer::NotHere;
         }
         if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number)) {
@@ -157,7 +157,7 @@ impl Store {
         }
         self.keys.extend(chunk.keys);
         (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
-        if !settings.off.has(Rule::SessionsTravel) {
+        if settings.rules.on(Rule::SessionsTravel) {
             // A receipt stays true if the move is refused later.
             self.sessions.forget_through(chunk.forgotten);
             for (session, receipt) in chunk.sessions {

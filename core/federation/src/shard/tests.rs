@@ -44,7 +44,7 @@ impl Groups {
     /// Moves the range with this slot, and returns the group that has it afterwards.
     fn shift(&mut self, slot: Slot, to: u16) -> GroupId {
         assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), Answer::Ordered(_)));
-        let mut mover = Mover::new(self.map().moves()[0], Off::default(), Mono(0));
+        let mut mover = Mover::new(self.map().moves()[0], Rules::default(), Mono(0));
         while let Some((_, id, question)) = mover.question(Mono(0)) {
             let answer = match question {
                 Question::Query(query) => self.of(id).query(query),

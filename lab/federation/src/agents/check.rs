@@ -11,13 +11,14 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 use quorumscope_federation::agent::{Answer, Fault, Runtime, State};
-use quorumscope_federation::cluster::{Agent, Cluster, Health, Role};
+use quorumscope_federation::cluster::{Agent, Cluster, ClusterGroup, Decision, Health, Role};
 use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
 use quorumscope_federation::node::{Group, Node, Reply, Request};
 use quorumscope_federation::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
 
 use super::effects::Mailboxes;
 use super::restraint::Restraint;
+use crate::sim::Judge;
 
 /// The program of a simulated agent that sends no effects.
 pub(super) const PROGRAM: &str = "counter";
@@ -128,8 +129,7 @@ impl Model {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct Checker {
+pub struct Checker {
     runtime: Arc<dyn Runtime>,
     /// The latest state that any replica has reached.
     pub cluster: Cluster,
@@ -137,8 +137,9 @@ pub(super) struct Checker {
     /// The members that each group has last committed.
     pub members: [Option<Membership>; 2],
     pub mailboxes: Mailboxes,
-    /// The first violation.
-    pub broken: Option<(Invariant, String)>,
+    /// The decisions that the world has not taken yet.
+    pub decisions: Vec<Decision>,
+    pub judge: Judge<Invariant>,
     /// For each group, the digest after each entry.
     digests: [Vec<Digest>; 2],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
@@ -150,7 +151,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>) -> Self {
+    pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>, judge: Judge<Invariant>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
         let (owners, models, banned, restraint, requests) = Default::default();
         Self {
@@ -159,7 +160,8 @@ impl Checker {
             invited,
             members: [None, None],
             mailboxes: Mailboxes::default(),
-            broken: None,
+            decisions: Vec::new(),
+            judge,
             digests: Default::default(),
             owners,
             models,
@@ -169,14 +171,8 @@ impl Checker {
         }
     }
 
-    pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
-        if !holds && self.broken.is_none() {
-            self.broken = Some((invariant, detail()));
-        }
-    }
-
-    pub fn check(&mut self, checked: Result<(), (Invariant, String)>) {
-        self.broken = self.broken.take().or(checked.err());
+    pub fn require(&self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
+        self.judge.require(holds, invariant, detail);
     }
 
     /// The number of accepted records.
@@ -194,10 +190,11 @@ impl Checker {
         digest(&self.digests)
     }
 
-    /// A replica of the cluster group has applied an entry. Returns whether it is the first to do so.
-    pub fn cluster_applied(&mut self, cluster: &Cluster) -> bool {
+    /// A replica of the cluster group has applied an entry.
+    pub fn cluster_applied(&mut self, entry: &Entry, group: &ClusterGroup) {
+        let cluster = group.state();
         if !self.is_first(Group::Cluster, cluster.index, digest(cluster)) {
-            return false;
+            return;
         }
         let before = core::mem::replace(&mut self.cluster, cluster.clone());
         let stranger = cluster.roster.members().keys().find(|node| !self.invited.contains(node)).copied();
@@ -220,7 +217,8 @@ impl Checker {
             }
             self.check_placement(cluster, &free, (*id, agent), earlier);
         }
-        true
+        self.check_members(Group::Cluster, entry);
+        self.decisions.extend_from_slice(group.decisions());
     }
 
     /// A log has given an epoch to a process.
@@ -288,7 +286,7 @@ impl Checker {
                 self.require(chained, Invariant::OneChain, || {
                     format!("{seq} of {agent} in {epoch} does not continue the history")
                 });
-                self.check(sent);
+                self.judge.check(sent);
             }
             Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
                 let mut rebuilt = Memory::default();
@@ -298,7 +296,7 @@ impl Checker {
                 });
             }
         }
-        self.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
+        self.judge.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
     }
 
     /// A node has made a step.

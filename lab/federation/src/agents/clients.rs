@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::machine::Packet;
 use super::regions::ABROAD;
-use super::world::{Due, OUTSIDE, World};
+use super::world::{Due, World};
+use crate::sim::OUTSIDE;
 
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
@@ -32,12 +33,12 @@ pub enum Service {
 }
 
 #[derive(Debug)]
-pub(super) struct Client {
+pub struct Client {
     pub id: ClientId,
     pub agent: AgentId,
     /// When its last answered request began.
     pub served: Option<Time>,
-    pub reads_ppm: u32,
+    reads_ppm: u32,
     /// Whether the last reply was a stale answer.
     stale: bool,
     number: RequestNumber,
@@ -50,17 +51,18 @@ pub(super) struct Client {
     timer: Time,
 }
 
-impl Client {
-    pub fn service(&self, now: Time) -> Service {
-        match &self.open {
-            Some(_) if self.stale => Service::Stale,
-            Some((_, began)) if now - *began > PATIENCE => Service::Waiting,
-            Some(_) | None => Service::Answered,
-        }
-    }
-}
-
 impl World {
+    /// What the agent's first client that only reads, or only writes, gets. `None` if there is no such client.
+    pub fn service(&self, agent: AgentId, reads: bool) -> Option<Service> {
+        let wanted = (agent, if reads { 1_000_000 } else { 0 });
+        let client = self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)?;
+        Some(match &client.open {
+            Some(_) if client.stale => Service::Stale,
+            Some((_, began)) if self.sim.now - *began > PATIENCE => Service::Waiting,
+            Some(_) | None => Service::Answered,
+        })
+    }
+
     /// Adds a client that sends its first request after this time.
     pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
         let place = self.clients.len();
@@ -77,23 +79,23 @@ impl World {
             open: None,
             host,
             hint: None,
-            timer: self.now,
+            timer: self.sim.now,
         });
         self.set_timer(place, wait);
     }
 
     pub fn on_client_timer(&mut self, place: usize) {
-        if self.clients[place].timer != self.now {
+        if self.clients[place].timer != self.sim.now {
             return;
         }
         let next = self.host_after(self.clients[place].host);
         let client = &mut self.clients[place];
         let hint = client.hint.take();
         if client.open.is_some() {
-            let listed = || self.observer.borrow().checker.cluster.agents.get(&client.agent)?.holder();
+            let listed = || self.checker.borrow().cluster.agents.get(&client.agent)?.holder();
             client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
         }
-        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.now));
+        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.sim.now));
         let client = &mut self.clients[place];
         let (host, packet) = (client.host, Packet::Node(Message::Request(request.clone())));
         client.open = Some((request, began));
@@ -113,9 +115,9 @@ impl World {
             Reply::Answered { seq, stale: false, .. } => {
                 client.served = client.open.take().map(|(_, began)| began);
                 client.seen = client.seen.max(*seq);
-                self.observer.borrow_mut().checker.completed((id, number), *seq);
+                self.checker.borrow_mut().completed((id, number), *seq);
                 self.coverage.answers += 1;
-                self.rng.span(THINKING)
+                self.sim.rng.span(THINKING)
             }
             Reply::Answered { .. } => {
                 self.coverage.stale_reads += 1;
@@ -123,7 +125,7 @@ impl World {
             }
             Reply::Elsewhere(holder) => {
                 // Hosts with old views may name each other, so a client sometimes ignores the hint.
-                client.hint = holder.filter(|_| self.rng.below(4) > 0);
+                client.hint = holder.filter(|_| self.sim.rng.below(4) > 0);
                 AFTER_REFUSAL
             }
             Reply::Expired(seq) => {
@@ -138,17 +140,17 @@ impl World {
 
     fn next_request(&mut self, place: usize) -> Request {
         let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[place];
-        let read = self.rng.chance_ppm(reads_ppm);
+        let read = self.sim.rng.chance_ppm(reads_ppm);
         let bytes = if read { Bytes::new() } else { self.request_to(agent) };
         self.clients[place].number.0 += 1;
         let request = Request { agent, client, number: self.clients[place].number, seen, read, bytes };
-        self.observer.borrow_mut().checker.invoked(&request);
+        self.checker.borrow_mut().invoked(&request);
         request
     }
 
     fn set_timer(&mut self, place: usize, wait: Span) {
-        self.clients[place].timer = self.now + wait;
-        self.at(self.now + wait, Due::Client(place));
+        self.clients[place].timer = self.sim.now + wait;
+        self.sim.after(wait, Due::Client(place));
     }
 
     fn first_client(&self) -> u64 {

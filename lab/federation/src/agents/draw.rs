@@ -10,45 +10,10 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 
 use super::effects::DEVICE;
 use super::named::{self, SOURCE, TARGET, agent, room};
-use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Script, Traffic, When};
-
-pub(crate) struct Dice(pub Rng);
+use super::script::{Action, Invitation, Script, When};
+use crate::sim::{Dice, Disturbance, FOREVER, Nodes, Traffic};
 
 impl Dice {
-    pub fn number(&mut self, low: u32, high: u32) -> u32 {
-        low + self.0.below((high - low + 1).into()) as u32
-    }
-
-    pub fn one_in(&mut self, count: u32) -> bool {
-        self.number(1, count) == 1
-    }
-
-    pub fn millis(&mut self, low: u64, high: u64) -> Span {
-        self.0.span((Span::from_millis(low), Span::from_millis(high)))
-    }
-
-    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
-        choices[self.0.below(N as u64) as usize]
-    }
-
-    /// Shorter than a verdict takes, or long enough for a confirmation.
-    fn length(&mut self) -> Span {
-        if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
-    }
-
-    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
-        use Traffic::{Any, Commands, Control, Data, Probes, Views};
-        let all = (2 << nodes) - 1;
-        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
-        // A node that still hears its clients can do the most harm.
-        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
-        let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
-        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
-        let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
-        let both_ways = !self.one_in(3);
-        Disturbance { from: Nodes(from), to: Nodes(to), both_ways, traffic, delay, lasts: self.length() }
-    }
-
     /// A third of the actions aim at `home`, where the first agent has its data.
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
@@ -107,7 +72,7 @@ fn faults(seed: u64) -> Script {
     let step = |_| {
         let time = Time(0) + dice.millis(2_000, 14_000);
         let when =
-            if dice.one_in(6) { When::Step(dice.pick(Step::ALL), dice.millis(0, 10), time) } else { When::At(time) };
+            if dice.one_in(6) { When::During(dice.pick(Step::ALL), dice.millis(0, 10), time) } else { When::At(time) };
         (when, dice.action(nodes, agents, home))
     };
     let steps = (0..8 + seed % 13).map(step).collect();
@@ -244,7 +209,7 @@ pub fn migration(seed: u64, (source, target): Kills) -> Script {
         let delay = if dice.one_in(3) { Span(0) } else { dice.millis(0, 12) };
         let lasts = if dice.one_in(4) { FOREVER } else { dice.millis(20, 4_000) };
         let latest = begin + dice.millis(1_000, 4_000);
-        steps.extend(step.map(|step| (When::Step(step, delay, latest), Action::Crash(node, lasts))));
+        steps.extend(step.map(|step| (When::During(step, delay, latest), Action::Crash(node, lasts))));
     }
     let mut script = Script { seed, steps, drift: true, topology: Some(Topology::HubAndSpoke), ..named::calm() };
     if dice.one_in(2) {

@@ -9,13 +9,14 @@ use bytes::Bytes;
 use quorumscope_core::types::{Incarnation, LogIndex, RequestNumber};
 use quorumscope_federation::agent::{Change, Fault, effect_bytes};
 use quorumscope_federation::cluster::Cluster;
-use quorumscope_federation::data::{Command, MAILBOX, Mail, Operation, Posted, Record};
+use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Mail, Operation, Posted, Record};
 use quorumscope_federation::node::{Ask, Group};
 use quorumscope_federation::types::{AgentId, Epoch, encode};
 
 use super::machine::Packet;
-use super::world::{OUTSIDE, REVIEW, World};
+use super::world::{REVIEW, World};
 use super::{Coverage, Invariant};
+use crate::sim::OUTSIDE;
 
 /// The program that sends effects.
 pub(super) const RELAY: &str = "relay";
@@ -33,7 +34,7 @@ struct Expected {
 
 /// The checker's part for effects.
 #[derive(Debug, Default)]
-pub(super) struct Mailboxes {
+pub struct Mailboxes {
     /// The script's limit.
     pub limit: u64,
     pub coverage: Coverage,
@@ -162,10 +163,10 @@ fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -
 impl World {
     /// What a client writes: a number, for a relay after one of its routes.
     pub fn request_to(&mut self, agent: AgentId) -> Bytes {
-        let number = (1 + self.rng.below(9)).to_le_bytes();
+        let number = (1 + self.sim.rng.below(9)).to_le_bytes();
         let routes = || self.script.routes.iter().filter(move |(relay, _)| *relay == agent);
         let count = routes().count() as u64;
-        let route = if count == 0 { None } else { routes().nth(self.rng.below(count) as usize) };
+        let route = if count == 0 { None } else { routes().nth(self.sim.rng.below(count) as usize) };
         [route.map_or("", |(_, route)| route).as_bytes(), &number].concat().into()
     }
 
@@ -174,19 +175,20 @@ impl World {
         if self.script.routes.is_empty() {
             return;
         }
-        let observer = self.observer.clone();
-        let checker = &mut observer.borrow_mut().checker;
+        let checker = self.checker.clone();
+        let checker = &mut *checker.borrow_mut();
         let voters = match checker.cluster.voters.index {
             LogIndex::ZERO => self.script.data_voters.clone(),
             _ => checker.cluster.voters.counted(),
         };
-        if self.now < self.calm + REVIEW {
+        if self.sim.now < self.sim.calm + REVIEW {
             checker.mailboxes.owed = checker.mailboxes.posted;
         }
-        let voter = voters.get(self.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
-        let Some(mailbox) = self.machine(voter).and_then(|machine| machine.data()?.mail().get(DEVICE)) else { return };
+        let voter = voters.get(self.sim.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
+        let data = self.machine(voter).and_then(|machine| machine.host.state::<DataGroup>(Group::Data));
+        let Some(mailbox) = data.and_then(|data| data.mail().get(DEVICE)) else { return };
         let read = checker.mailboxes.device_read(&mailbox.effects);
-        checker.check(read);
+        checker.judge.check(read);
         let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device.0);
         let bytes = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
         let ask = Ask { group: Group::Data, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };

@@ -4,15 +4,15 @@ use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span, Wall};
 use quorumscope_federation::cluster::{Command, Spec};
 use quorumscope_federation::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
-use quorumscope_federation::node::{Ask, Config, Group, Step};
+use quorumscope_federation::node::{Ask, Config, Group};
 use quorumscope_federation::topology::DRIFT_PPM;
 use quorumscope_federation::types::{AgentId, Epoch, Kind, Profile, Resources, Zone, encode};
 
 use super::machine::{Machine, Packet};
 use super::named;
-use super::script::{Action, FOREVER, Invitation, Nodes, Script, When};
-use super::tell::Line;
-use super::world::{Due, OUTSIDE, World};
+use super::script::{Action, Invitation, Script};
+use super::world::{Due, World};
+use crate::sim::{self, FOREVER, Nodes, OUTSIDE};
 
 /// The keys of a simulation are no secret.
 fn signer(node: NodeId) -> Ed25519Signer {
@@ -42,42 +42,24 @@ impl World {
         let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
         let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
         // Drift does the most harm at its bounds.
-        let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.rng.below(3) } else { 1 };
-        self.machines
-            .push(Machine::new(Config { id, cluster_voters, data_voters, application, timing, rules, runtime }, rate));
-        let start = self.now + self.rng.span((Span(0), timing.detection.probe));
-        self.at(start, Due::Start(id));
+        let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.sim.rng.below(3) } else { 1 };
+        let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
+        self.machines.push(Machine::new(config, rate as u32));
+        let start = self.sim.now + self.sim.rng.span((Span(0), timing.detection.probe));
+        self.sim.at(start, Due::Start(id));
     }
 
     /// The operator asks for the script's agents until they exist.
     pub fn spawn(&mut self) {
-        if self.observer.borrow().checker.cluster.born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64 {
+        if self.cluster().born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64 {
             self.operate(&Command::Spawn(self.script.agents.clone()));
         }
     }
 
-    /// Starts the delay of each action that waits for this step.
-    pub fn trigger(&mut self, step: Step) {
-        for place in 0..self.steps.len() {
-            if let Some((when, _)) = &mut self.steps[place]
-                && let When::Step(awaited, delay, _) = *when
-                && awaited == step
-            {
-                *when = When::At(self.now + delay);
-                self.coverage.faults_at_steps += 1;
-                self.at(self.now + delay, Due::Step(place));
-            }
-        }
-    }
-
-    pub fn on_step(&mut self, place: usize) {
-        let Some((_, action)) = self.steps.get_mut(place).and_then(Option::take) else { return };
-        self.note(Line::Did(action));
-        self.settled = false;
-        let now = self.now;
+    pub fn act(&mut self, action: Action) {
+        let now = self.sim.now;
         let lasts = match action {
             Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
-            Action::Disturb(fault) if fault.lasts != FOREVER => Span(fault.lasts.0 + fault.delay.unwrap_or_default().0),
             Action::Upgrade(_) | Action::Skip(_) | Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_) => {
                 Span::from_secs(1)
             }
@@ -94,20 +76,21 @@ impl World {
             | Action::Leave(_)
             | Action::Join(_) => Span(0),
         };
-        self.calm = self.calm.max(now + if lasts == FOREVER { Span(0) } else { lasts });
+        self.sim.fault_lasts(if lasts == FOREVER { Span(0) } else { lasts });
         match action {
             Action::Crash(node, lasts) => {
                 let Some(machine) = self.machine(node) else { return };
-                (machine.node, machine.gone) = (None, machine.gone || lasts == FOREVER);
+                machine.crash();
+                machine.gone |= lasts == FOREVER;
                 if !machine.gone {
-                    self.at(now + lasts, Due::Start(node));
+                    self.sim.at(now + lasts, Due::Start(node));
                 }
             }
             Action::Restart(node) => {
                 self.machine(node)
                     .into_iter()
                     .for_each(|machine| machine.gone &= machine.node.is_some() || machine.barred);
-                self.at(now, Due::Start(node));
+                self.sim.at(now, Due::Start(node));
             }
             Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
             Action::Heal => self.cuts.clear(),
@@ -125,14 +108,13 @@ impl World {
                     .for_each(|machine| machine.paused = (machine.paused.0.max(now + lasts), timers_first));
             }
             Action::Disturb(fault) => {
-                self.disturbances.retain(|(_, end)| now < *end);
-                self.disturbances.push((fault, now + fault.lasts));
+                self.sim.disturb(fault);
                 for (node, machine) in (1..).map(NodeId).zip(&mut self.machines) {
                     machine.gone |= fault.lasts == FOREVER && fault.from.contains(node);
                 }
             }
             Action::Jump(node, millis) => {
-                self.machine(node).into_iter().for_each(|machine| machine.wall_offset += i64::from(millis) * 1_000)
+                self.machine(node).into_iter().for_each(|machine| machine.host.wall_offset += i64::from(millis) * 1_000)
             }
             Action::Migrate(agent, to, mode) => {
                 self.operate_on(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
@@ -146,27 +128,25 @@ impl World {
             Action::Demote(node) => self.operate(&Command::Demote(node)),
             Action::LoseDisk(node) => self.lose_disk(node),
             Action::Upgrade(node) => {
-                self.old.0 &= !Nodes::of(&[node.0]).0;
-                if self.machine(node).and_then(|machine| machine.node.take()).is_some() {
-                    self.at(now, Due::Start(node));
+                self.script.old.0 &= !Nodes::of(&[node.0]).0;
+                if self.machine(node).is_some_and(Machine::crash) {
+                    self.sim.at(now, Due::Start(node));
                 }
             }
-            Action::Skip(span) => self
-                .machines
-                .iter_mut()
-                .for_each(|machine| machine.wall_offset = machine.wall_offset.saturating_add_unsigned(span.0)),
+            Action::Skip(span) => self.machines.iter_mut().for_each(|machine| {
+                machine.host.wall_offset = machine.host.wall_offset.saturating_add_unsigned(span.0)
+            }),
         }
     }
 
     fn operate_on(&mut self, agent: AgentId, command: impl FnOnce(Epoch) -> Command) {
-        let epoch = self.observer.borrow().checker.cluster.agents.get(&agent).map(|agent| agent.epoch);
+        let epoch = self.cluster().agents.get(&agent).map(|agent| agent.epoch);
         self.operate(&command(epoch.unwrap_or_default()));
     }
 
     /// The node that leads a group in the highest term.
     pub fn leader(&self, group: Group) -> Option<NodeId> {
-        let leaders = (1..).map(NodeId).zip(&self.machines).filter_map(|(id, it)| Some((it.leads(group)?, id)));
-        leaders.max().map(|(_, leader)| leader)
+        sim::leader(self.machines.iter().filter(|machine| !machine.refused).map(|machine| &machine.host), group)
     }
 
     /// The operator knows the latest leader, and asks once.
@@ -190,31 +170,30 @@ impl World {
             |id: &&NodeId| **id == node || self.machines.get(id.0 as usize - 1).is_some_and(|it| it.disk > 0);
         let founds = |voters: &Vec<NodeId>| 2 * voters.iter().filter(is_empty).count() > voters.len();
         let diskless = founds(&self.script.cluster_voters) || founds(&self.script.data_voters);
-        let is_known = self.observer.borrow().checker.cluster.members.contains_key(&node);
+        let is_known = self.cluster().members.contains_key(&node);
         if let Some(machine) = self.machine(node).filter(|_| is_known) {
             machine.lose_disk();
             machine.diskless = diskless;
-            self.at(self.now, Due::Start(node));
+            self.sim.at(self.sim.now, Due::Start(node));
         }
     }
 
     fn join(&mut self, invitation: Invitation) {
-        let (node, roster) =
-            (NodeId(self.machines.len() as u32 + 1), self.observer.borrow().checker.cluster.roster.clone());
+        let (node, roster) = (NodeId(self.machines.len() as u32 + 1), self.cluster().roster.clone());
         let mut entitled = roster.members().iter().filter(|(_, it)| !it.quarantined && it.departure.is_none());
         let issuer = entitled.next().map_or(NodeId(1), |(issuer, _)| *issuer);
         let (Some(first), Some(like)) = (self.machines.first(), self.script.founders.last()) else { return };
-        let wall = first.now(self.now).wall;
+        let wall = first.host.now(self.sim.now).wall;
         let expires = if invitation == Invitation::Expired { Wall(0) } else { wall + Span::from_secs(12 * 3_600) };
         let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
         let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
-        let secret = Hash256::of(&self.rng.bits().to_le_bytes()).0;
+        let secret = Hash256::of(&self.sim.rng.bits().to_le_bytes()).0;
         let token = Token::issue(grant, &signer(if invitation == Invitation::Forged { node } else { issuer }), secret);
         let known = if invitation == Invitation::Stolen { [0; 32] } else { secret };
         self.add_machine(Some(Box::new(token.redeem(known, applicant(&self.script, node, *like)))));
         let is_valid = invitation == Invitation::Valid;
         self.machine(node).into_iter().for_each(|machine| (machine.gone, machine.barred) = (!is_valid, !is_valid));
-        self.observer.borrow_mut().checker.invited.extend(is_valid.then_some(node));
-        self.calm = self.calm.max(self.now + Span::from_secs(2));
+        self.checker.borrow_mut().invited.extend(is_valid.then_some(node));
+        self.sim.fault_lasts(Span::from_secs(2));
     }
 }

@@ -11,11 +11,9 @@ mod clients;
 pub mod draw;
 mod effects;
 mod faults;
-mod live;
 mod machine;
 pub mod measure;
 pub mod named;
-pub(crate) mod network;
 mod regions;
 mod restraint;
 pub mod script;
@@ -28,7 +26,7 @@ mod world;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::types::{Digest, Time};
+use quorumscope_core::types::Time;
 use quorumscope_federation::agent::{Change, Effect, Ran, Runtime, State};
 use quorumscope_federation::cluster::{Choice, Chore, Decision, Refusal, Role, Vote};
 use quorumscope_federation::join::Departure;
@@ -37,10 +35,11 @@ use quorumscope_federation::rules::Rules;
 
 pub use check::Invariant;
 pub use clients::Service;
-pub use live::{Live, NodeState};
-pub(crate) use machine::settings as raft_settings;
 pub use script::Script;
 pub use tell::Line;
+pub(crate) use world::World;
+
+use crate::sim::{self, World as _, counters};
 
 /// How a script runs.
 #[derive(Clone, Debug)]
@@ -80,60 +79,10 @@ impl Runtime for Twins {
     }
 }
 
-/// A broken invariant. It ends the run.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this does not hold: {invariant} ({detail})")]
-pub struct Violation {
-    /// The invariant.
-    pub invariant: Invariant,
-    /// What happened.
-    pub detail: String,
-}
-
-/// The result of a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    /// The first broken invariant.
-    pub violation: Option<Violation>,
-    /// The time of the violation, or the time at which the cluster had settled.
-    pub ended: Time,
-    /// A digest of all that both groups have applied.
-    pub digest: Digest,
-    /// What has happened how often.
-    pub coverage: Coverage,
-    /// The time line, if the options ask for it.
-    pub lines: Vec<(Time, Line)>,
-    /// The time line of each region.
-    pub regions: Vec<Vec<(Time, Line)>>,
-}
-
-macro_rules! counters {
-    ($(#[doc = $doc:literal] $counter:ident,)*) => {
-        /// Counters that show that a sweep was not idle.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-        pub struct Coverage {
-            $(#[doc = $doc] pub $counter: u64,)*
-        }
-
-        impl Coverage {
-            /// Each counter with its name.
-            #[must_use]
-            pub fn counters(&self) -> Vec<(String, u64)> {
-                vec![$((stringify!($counter).replace('_', " "), self.$counter)),*]
-            }
-
-            /// Adds the counters of another run.
-            pub fn add(&mut self, other: &Self) {
-                $(self.$counter += other.$counter;)*
-            }
-        }
-    };
-}
-pub(crate) use counters;
+/// The result of a run. It has a time line if the options ask for one.
+pub type Report = sim::Report<Invariant, Coverage, Line>;
 
 counters! {
-    /// Simulated events.
-    events,
     /// Answers that reached their client.
     answers,
     /// Accepted records.
@@ -241,7 +190,7 @@ pub fn run(script: &Script, options: &Options) -> Report {
     if !script.regions.is_empty() {
         return regions::run(script, options);
     }
-    let mut world = world::World::new(script, options);
+    let mut world = World::new(script, options);
     world.run_until(Time(u64::MAX));
     world.report()
 }
@@ -249,20 +198,10 @@ pub fn run(script: &Script, options: &Options) -> Report {
 /// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
 #[must_use]
 pub fn shrink(mut script: Script, options: &Options) -> Script {
-    let broken = |script: &Script| run(script, options).violation.map(|violation| violation.invariant);
-    let Some(invariant) = broken(&script) else { return script };
-    for level in 0..=script.regions.len() {
-        for place in (0..steps(&mut script, level).len()).rev() {
-            let step = steps(&mut script, level).remove(place);
-            if broken(&script) != Some(invariant) {
-                steps(&mut script, level).insert(place, step);
-            }
-        }
+    let run = |script: &Script| run(script, options).violation;
+    sim::shrink(&mut script, |script| &mut script.steps, run);
+    for region in 0..script.regions.len() {
+        sim::shrink(&mut script, |script| &mut script.regions[region].steps, run);
     }
     script
-}
-
-/// The steps of a region, or with zero the script's own.
-fn steps(script: &mut Script, region: usize) -> &mut Vec<(script::When, script::Action)> {
-    script.regions.get_mut(region.wrapping_sub(1)).map_or(&mut script.steps, |region| &mut region.steps)
 }

@@ -12,8 +12,9 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 
 use super::check::{Invariant, PROGRAM};
 use super::effects::RELAY;
-use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Promise, Script, Traffic, When};
+use super::script::{Action, Invitation, Promise, Script, When};
 use super::voters;
+use crate::sim::{Disturbance, FOREVER, Nodes, Traffic};
 
 pub(super) const SOURCE: NodeId = NodeId(4);
 pub(super) const TARGET: NodeId = NodeId(5);
@@ -47,7 +48,7 @@ pub fn script(name: &str) -> Option<Script> {
         },
         "live-move" => with([live]),
         "target-lost" => {
-            with([live, (When::Step(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
+            with([live, (When::During(Step::Transfer, Span(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
         }
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),

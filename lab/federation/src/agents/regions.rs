@@ -9,8 +9,9 @@ use quorumscope_federation::node::{Global, Message, Node, Reply};
 use quorumscope_federation::types::{AgentId, Life, digest};
 
 use super::machine::Packet;
-use super::world::{Due, OUTSIDE, PATIENCE, REVIEW, World};
+use super::world::{Due, PATIENCE, REVIEW, World};
 use super::{Invariant, Options, Report, Script};
+use crate::sim::{OUTSIDE, World as _};
 
 /// The global world knows node n of region r as r · 10,000 + n. A region knows gateway n as 10,000 + n. The clients of
 /// global agents have numbers above it.
@@ -18,7 +19,7 @@ pub(super) const ABROAD: u32 = 10_000;
 
 /// What a world knows of the other level.
 #[derive(Debug, Default)]
-pub(super) struct Border {
+pub struct Border {
     /// In a region: the global level.
     pub global: Option<Global>,
     /// In the global world: the nodes of all regions, sorted.
@@ -78,23 +79,23 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
         let mut world = World::new(region, options);
         world.border.global =
             Some(Global { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
-        world.endless = true;
+        world.sim.endless = true;
         world
     };
     let mut regions: Vec<World> = (1..).zip(&script.regions).map(region).collect();
-    global.endless = true;
+    global.sim.endless = true;
     let mut review = Time(0);
-    while let Some(now) = regions.iter().chain([&global]).filter_map(World::next_time).min() {
+    while let Some(now) = regions.iter().chain([&global]).filter_map(|world| world.sim.next_time()).min() {
         global.run_until(now);
-        global.now = now;
+        global.sim.now = now;
         for ((from, _), to, packet) in global.border.leaving.drain(..) {
             let from = if from == OUTSIDE { from } else { abroad(1, from) };
             if let Some(region) = regions.get_mut(gateway(to).0 as usize - 1) {
-                region.at(now, Due::Packet(from, NodeId(to.0 % ABROAD), rename(packet, 1)));
+                region.sim.at(now, Due::Packet(from, NodeId(to.0 % ABROAD), rename(packet, 1)));
             }
         }
         (1..).zip(&mut regions).for_each(|(number, region)| advance(number, region, &mut global));
-        if regions.iter().chain([&global]).any(|world| world.observer.borrow().checker.broken.is_some()) {
+        if regions.iter().chain([&global]).any(|world| world.sim.violation().is_some()) {
             break;
         }
         if now >= review {
@@ -108,6 +109,7 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
     for region in regions.into_iter().map(World::report) {
         report.violation = report.violation.or(region.violation);
         report.digest = digest(&(report.digest, region.digest));
+        report.events += region.events;
         report.coverage.add(&region.coverage);
         report.regions.push(region.lines);
     }
@@ -116,19 +118,19 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
 
 /// Runs a region up to the global world's time. The global checker learns its epochs and its replies.
 fn advance(number: u32, region: &mut World, global: &mut World) {
-    let applied = region.observer.borrow().checker.cluster.index;
-    region.run_until(global.now);
-    let checker = &region.observer.borrow().checker;
+    let applied = region.cluster().index;
+    region.run_until(global.sim.now);
+    let checker = &region.checker.borrow();
     if checker.cluster.index > applied {
         for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
             if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
-                global.observer.borrow_mut().checker.owns((abroad(number, *host), member.life), *id, agent.epoch);
+                global.checker.borrow_mut().owns((abroad(number, *host), member.life), *id, agent.epoch);
             }
         }
     }
     for ((from, life), to, packet) in region.border.leaving.drain(..) {
         if let Packet::Reply(client, asked, reply) = &packet {
-            global.observer.borrow_mut().checker.replied((abroad(number, from), life), (*client, *asked), reply);
+            global.checker.borrow_mut().replied((abroad(number, from), life), (*client, *asked), reply);
         }
         global.send(abroad(number, from), NodeId(to.0 % ABROAD), rename(packet, number));
     }
@@ -136,29 +138,27 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
 
 /// Whether all worlds have settled. A region without a majority owes nothing, and the global group must give it up.
 fn is_over(global: &mut World, regions: &mut [World]) -> bool {
-    let calm = regions.iter().map(|region| region.calm).fold(global.calm, Time::max);
-    (global.calm, global.border.hosts) = (calm, Vec::new());
-    let (mut steps_left, mut unsettled) = (global.steps.iter().any(Option::is_some), None);
+    let calm = regions.iter().map(|region| region.sim.calm).fold(global.sim.calm, Time::max);
+    (global.sim.calm, global.border.hosts) = (calm, Vec::new());
+    let (mut steps_left, mut unsettled) = (false, None);
     for (number, region) in (1..).zip(regions) {
-        region.calm = calm;
-        steps_left |= region.steps.iter().any(Option::is_some);
+        region.sim.calm = calm;
+        steps_left |= region.sim.steps.iter().any(Option::is_some);
         global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| abroad(number, NodeId(node))));
         if region.is_excused() {
             global.machine(NodeId(number)).into_iter().for_each(|gateway| gateway.gone = true);
             continue;
         }
-        let (above, below) = (&global.observer.borrow().checker.cluster, &region.observer.borrow().checker.cluster);
+        let (above, below) = (&global.cluster(), &region.cluster());
         let held = above.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
         let run = below.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
         let agree = held.map(|(id, agent)| (id, agent.epoch)).eq(run);
         let what = region.unsettled().or_else(|| (!agree).then(|| "it runs other agents than it holds".into()));
         unsettled = unsettled.or(what.map(|what| format!("in region {number}: {what}")));
     }
-    if steps_left || global.now < calm {
+    if steps_left || !global.sim.is_calm() {
         return false;
     }
-    let Some(what) = unsettled.or_else(|| global.unsettled()) else { return true };
-    let is_late = global.now >= calm + PATIENCE;
-    global.observer.borrow_mut().checker.require(!is_late, Invariant::Progress, || what);
-    is_late
+    let unsettled = unsettled.or_else(|| global.unsettled());
+    global.sim.has_settled(unsettled, PATIENCE, Invariant::Progress) || global.sim.violation().is_some()
 }

@@ -8,8 +8,7 @@ use quorumscope_federation::node::Step;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Resources, Zone};
 
-/// The length of a fault that never ends. Its nodes must end up confirmed down.
-pub const FOREVER: Span = Span(u64::MAX);
+use crate::sim::{self, Disturbance, Nodes};
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,14 +54,8 @@ pub struct Script {
     pub regions: Vec<Script>,
 }
 
-/// When an action happens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
-    /// At this time.
-    At(Time),
-    /// This long after a node first begins this step of a move. If the step does not come, at the given time.
-    Step(Step, Span, Time),
-}
+/// When an action happens. It may wait until a node first begins a step of a move.
+pub type When = sim::When<Step>;
 
 /// A promise about a node that is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,24 +64,6 @@ pub enum Promise {
     Unsuspected(NodeId),
     /// From this time on no node asks for an indirect probe of it.
     Undoubted(NodeId, Time),
-}
-
-/// A set of the nodes n1 to n63. Bit 0 stands for the clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Nodes(pub u64);
-
-impl Nodes {
-    /// The set of these numbers.
-    #[must_use]
-    pub fn of(numbers: &[u32]) -> Self {
-        Self(numbers.iter().filter_map(|number| 1_u64.checked_shl(*number)).fold(0, |set, bit| set | bit))
-    }
-
-    /// Whether the node is in the set.
-    #[must_use]
-    pub fn contains(self, node: NodeId) -> bool {
-        self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
-    }
 }
 
 /// A set of the zones z0 to z31.
@@ -111,48 +86,6 @@ impl Zones {
     pub fn iter(self) -> impl Iterator<Item = Zone> {
         (0..u32::BITS).map(Zone).filter(move |zone| self.contains(*zone))
     }
-}
-
-/// A class of messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Traffic {
-    /// In a disturbance: every message. Of a message: none of the other classes.
-    Any,
-    /// Probes and their answers.
-    Probes,
-    /// Commands to the cluster group.
-    Commands,
-    /// Reads of the cluster group, and all its answers and hints.
-    Views,
-    /// Questions to the data group, and its answers.
-    Data,
-    /// In a disturbance: probes, commands and views. A host that loses them can still write.
-    Control,
-}
-
-impl Traffic {
-    /// Whether a disturbance of this class meets a message of that class.
-    pub(super) fn includes(self, message: Self) -> bool {
-        let control = matches!(message, Self::Probes | Self::Commands | Self::Views);
-        self == message || self == Self::Any || self == Self::Control && control
-    }
-}
-
-/// A fault of the network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Disturbance {
-    /// The senders.
-    pub from: Nodes,
-    /// The receivers.
-    pub to: Nodes,
-    /// Whether the way back is disturbed too.
-    pub both_ways: bool,
-    /// The disturbed messages.
-    pub traffic: Traffic,
-    /// They take this much longer. With `None` they are lost.
-    pub delay: Option<Span>,
-    /// The length of the fault.
-    pub lasts: Span,
 }
 
 /// What a joining node brings. Only a valid invitation admits it.

@@ -2,11 +2,12 @@
 
 use core::fmt::{self, Display, Formatter};
 
-use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Decision, Mode, Refusal};
 use quorumscope_federation::node::Event;
 
-use super::script::{Action, Disturbance, FOREVER, Invitation, Nodes, Traffic};
+use super::script::{Action, Invitation};
+use crate::sim::length;
 
 /// One line of a time line. A placement takes a further line for each node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,10 +31,6 @@ impl Display for Line {
             Self::Refused(refusal) => write!(f, "log     refuses the operator: {refusal}"),
         }
     }
-}
-
-fn length(span: Span) -> String {
-    if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
 }
 
 impl Display for Action {
@@ -75,29 +72,5 @@ impl Display for Action {
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
             Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }
-    }
-}
-
-impl Display for Disturbance {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let what = match self.traffic {
-            Traffic::Any => "all messages",
-            Traffic::Probes => "probes",
-            Traffic::Commands => "commands to the cluster group",
-            Traffic::Views => "views and hints",
-            Traffic::Data => "records, loads and their answers",
-            Traffic::Control => "probes, views and commands to the cluster group",
-        };
-        let fate = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", length(delay)));
-        let (first, second) = if self.both_ways { ("between", "and") } else { ("from", "to") };
-        write!(f, "{what} {first} {} {second} {} {fate}, for {}", self.from, self.to, length(self.lasts))
-    }
-}
-
-impl Display for Nodes {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let name = |node: NodeId| if node.0 == 0 { "clients".into() } else { node.to_string() };
-        let names: Vec<String> = (0..64).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
-        write!(f, "{{{}}}", names.join(" "))
     }
 }

@@ -4,6 +4,7 @@ use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::Rule;
 
 use super::*;
+use crate::sim::FOREVER;
 use crate::{golden, sweep};
 
 fn without(rule: Rule) -> Options {
@@ -16,18 +17,15 @@ fn passes(script: &Script, replay: &str) -> Report {
     report
 }
 
-fn line(name: &str, report: &Report) -> String {
-    golden::line(name, report.digest, report.coverage.events, report.ended)
-}
-
 #[test]
 fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
     let mut lines = String::new();
     for rule in Rule::ALL {
         let (script, invariant) = named::witness(*rule);
-        lines += &line(rule.name(), &passes(&script, rule.name()));
+        let report = passes(&script, rule.name());
+        lines += &golden::line(rule.name(), &report);
         let report = run(&script, &without(*rule));
-        lines += &line(&format!("without-{rule}"), &report);
+        lines += &golden::line(&format!("without-{rule}"), &report);
         let broken = report.violation.map(|violation| violation.invariant);
         assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {rule} --without {rule}");
     }
@@ -42,7 +40,7 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
     let (mut coverage, mut lines) = (Coverage::default(), String::new());
     for (kind, seed, report) in heavy.chain(regions) {
         coverage.add(&report.coverage);
-        lines += &line(&format!("{kind}-{seed}"), &report);
+        lines += &golden::line(&format!("{kind}-{seed}"), &report);
     }
     golden::check("federation", &lines);
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
@@ -103,7 +101,7 @@ fn a_device_gets_its_effects_after_all_founders_have_lost_their_votes() {
 #[test]
 fn a_leader_in_quarantine_still_finds_a_dead_node() {
     use quorumscope_core::types::{NodeId, Span};
-    use script::{Action, FOREVER, When};
+    use script::{Action, When};
     // One of the three leads.
     for voter in [1, 2, 3].map(NodeId) {
         let steps = [

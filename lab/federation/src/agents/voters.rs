@@ -7,9 +7,9 @@ use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
 use quorumscope_federation::node::Group;
 
 use super::check::{Checker, Invariant};
-use super::draw::Dice;
 use super::named::{SOURCE, TARGET, at, disturb, fault, millis, with};
-use super::script::{Action, FOREVER, Script, Traffic, When};
+use super::script::{Action, Script, When};
+use crate::sim::{Dice, FOREVER, Traffic};
 
 const SPARE: NodeId = NodeId(6);
 

@@ -1,206 +1,139 @@
-//! How does a simulated run advance?
+//! How does a run of agents advance?
 //!
-//! One queue holds every coming event in the order of true time. This file has the queue, the network and the end of a
-//! run. `faults` carries out the script, and `clients` has the clients.
+//! This file passes events to the machines, and finds the end of a run. `faults` carries out the script, and `clients`
+//! has the clients.
 
-use core::cmp::Reverse;
-use std::cell::RefCell;
-use std::collections::BinaryHeap;
+use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
-use quorumscope_federation::cluster::{ClusterGroup, Health, Refusal, Role, Vote};
+use quorumscope_federation::cluster::{Cluster, ClusterGroup, Health, Refusal, Role, Vote};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Genesis};
-use quorumscope_federation::node::{Effect, Event, Group, Message, Node};
+use quorumscope_federation::node::{Effect, Event, Group, Message, Node, Step};
 use quorumscope_federation::rules::Rule;
 use quorumscope_federation::types::{Resources, Version, Zone, decode, encode};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
-use super::machine::{Machine, Observed, Observer, Outbox, Packet};
-use super::network::Network;
+use super::machine::{GROUPS, Machine, Outbox, Packet};
 use super::regions::{ABROAD, Border, gateway};
-use super::script::{Action, Disturbance, Nodes, Promise, Script, Traffic, When, Zones};
+use super::script::{Action, Promise, Script, Zones};
 use super::tell::Line;
-use super::{Coverage, Options, Report, Violation};
+use super::{Coverage, Options, Report};
+use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 
-/// The sender of the clients' and the operator's messages.
-pub(super) const OUTSIDE: NodeId = NodeId(0);
 /// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
 pub(super) const PATIENCE: Span = Span::from_secs(90);
 /// How often the world looks whether the run is over.
 pub(super) const REVIEW: Span = Span::from_millis(250);
-/// Steps come before the other events of their time. So a step that is added during a run acts like one of the script.
-const AFTER_STEPS: u64 = 1 << 32;
 
-#[derive(Debug)]
-pub(super) enum Due {
+#[derive(Clone)]
+pub enum Due {
     Packet(NodeId, NodeId, Packet),
-    Wake(NodeId),
     Start(NodeId),
     Client(usize),
-    /// The script's step at this place.
-    Step(usize),
     Review,
 }
 
-#[derive(Debug)]
-pub(super) struct World {
+pub(crate) struct World {
+    pub sim: Sim<Self>,
+    /// Its `old` nodes and its agents change with the steps.
     pub script: Script,
     pub options: Options,
     pub genesis: Genesis,
-    pub now: Time,
-    pub rng: Rng,
     pub machines: Vec<Machine>,
     pub clients: Vec<Client>,
-    pub observer: Rc<RefCell<Observer>>,
-    /// The steps that have not happened yet.
-    pub steps: Vec<Option<(When, Action)>>,
-    /// Each disturbance with its end.
-    pub disturbances: Vec<(Disturbance, Time)>,
-    /// The nodes that have not been upgraded.
-    pub old: Nodes,
+    pub checker: Rc<RefCell<Checker>>,
     /// The zones that are cut off.
     pub cuts: Vec<Zones>,
     pub border: Border,
-    /// The end of the last fault.
-    pub calm: Time,
     pub coverage: Coverage,
-    pub lines: Vec<(Time, Line)>,
     /// The messages and bytes that each node has sent, while they are counted.
     pub meter: Option<Vec<(u64, u64)>>,
-    blank: [Observed; 2],
-    /// Time, order of arrival, and place in `slots`.
-    queue: BinaryHeap<Reverse<(Time, u64, usize)>>,
-    slots: Vec<Option<Due>>,
-    free_slots: Vec<usize>,
-    queued: u64,
+    /// The first state of the cluster group.
+    blank: ClusterGroup,
     outbox: Outbox,
-    pub settled: bool,
-    /// Whether the run goes on after the cluster has settled.
-    pub endless: bool,
+}
+
+impl sim::World for World {
+    type Event = Due;
+    type Process = NodeId;
+    type Stage = Step;
+    type Action = Action;
+    type Invariant = Invariant;
+    type Line = Line;
+
+    fn sim(&self) -> &Sim<Self> {
+        &self.sim
+    }
+
+    fn sim_mut(&mut self) -> &mut Sim<Self> {
+        &mut self.sim
+    }
+
+    fn on_event(&mut self, event: Due) {
+        match event {
+            Due::Packet(_, OUTSIDE, packet) => self.on_outside(packet),
+            Due::Packet(from, to, packet) if to.0 > ABROAD => self.export(from, to, packet),
+            Due::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
+            Due::Start(node) => self.start(node),
+            Due::Client(client) => self.on_client_timer(client),
+            Due::Review => self.review(),
+        }
+    }
+
+    fn on_wake(&mut self, node: NodeId) {
+        self.on_node(node, None);
+    }
+
+    fn on_step(&mut self, action: Action) {
+        self.note(Line::Did(action));
+        self.act(action);
+    }
 }
 
 impl World {
     pub fn new(script: &Script, options: &Options) -> Self {
+        let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules);
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
-        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone());
+        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.judge.clone());
         checker.mailboxes.limit = script.mailbox_bytes;
-        let observer = Rc::new(RefCell::new(Observer { checker, decisions: Vec::new() }));
-        let cluster = Box::new(if options.tell { cluster.explaining() } else { cluster });
-        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
-        let chunk = if script.seed.is_multiple_of(2) { 64 } else { 200 };
         let mut world = Self {
+            sim,
             script: script.clone(),
             options: options.clone(),
             genesis,
-            now: Time(0),
-            rng: Rng::new(script.seed, 1),
             machines: Vec::new(),
             clients: Vec::new(),
-            blank: [
-                Observed::Cluster(cluster, observer.clone()),
-                Observed::Data(
-                    DataGroup::new(options.rules)
-                        .with_sessions(script.sessions)
-                        .with_chunks(chunk)
-                        .with_mailboxes(script.mailbox_bytes),
-                    observer.clone(),
-                ),
-            ],
-            observer,
-            steps: Vec::new(),
-            disturbances: Vec::new(),
-            old: script.old,
+            checker: Rc::new(RefCell::new(checker)),
             cuts: Vec::new(),
             border: Border::default(),
-            calm: Time(0),
             coverage: Coverage::default(),
-            lines: Vec::new(),
             meter: None,
-            queue: BinaryHeap::new(),
-            slots: Vec::new(),
-            free_slots: Vec::new(),
-            queued: AFTER_STEPS,
+            blank: if options.tell { cluster.explaining() } else { cluster },
             outbox: Outbox::default(),
-            settled: false,
-            endless: false,
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
-        script.steps.iter().for_each(|step| world.add_step(*step));
         script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
-        world.at(Time(1_500_000), Due::Review);
+        world.sim.at(Time(1_500_000), Due::Review);
         world
     }
 
-    /// Runs until this time, the first violation, or the end of the run.
-    pub fn run_until(&mut self, end: Time) {
-        while (self.endless || !self.settled)
-            && self.observer.borrow().checker.broken.is_none()
-            && let Some(&Reverse((time, _, slot))) = self.queue.peek()
-            && time <= end
-        {
-            self.queue.pop();
-            self.free_slots.push(slot);
-            (self.now, self.coverage.events) = (time, self.coverage.events + 1);
-            match self.slots[slot].take() {
-                Some(Due::Packet(_, OUTSIDE, packet)) => self.on_outside(packet),
-                Some(Due::Packet(from, to, packet)) if to.0 > ABROAD => self.export(from, to, packet),
-                Some(Due::Packet(from, to, packet)) => self.on_node(to, Some((from, packet))),
-                Some(Due::Wake(node)) => self.on_node(node, None),
-                Some(Due::Start(node)) => self.start(node),
-                Some(Due::Client(client)) => self.on_client_timer(client),
-                Some(Due::Step(place)) => self.on_step(place),
-                Some(Due::Review) => self.review(),
-                None => {}
-            }
-        }
+    pub fn report(self) -> Report {
+        let checker = self.checker.borrow();
+        let mut coverage = Coverage { records: checker.records(), ..self.coverage };
+        coverage.add(&checker.mailboxes.coverage);
+        self.sim.report(checker.digest(), coverage)
     }
 
-    /// The time of its next event.
-    pub fn next_time(&self) -> Option<Time> {
-        self.queue.peek().map(|Reverse((time, ..))| *time)
-    }
-
-    pub fn report(mut self) -> Report {
-        let checker = &mut self.observer.borrow_mut().checker;
-        self.coverage.records = checker.records();
-        self.coverage.add(&checker.mailboxes.coverage);
-        let violation = checker.broken.take().map(|(invariant, detail)| Violation { invariant, detail });
-        Report {
-            violation,
-            ended: self.now,
-            digest: checker.digest(),
-            coverage: self.coverage,
-            lines: self.lines,
-            regions: Vec::new(),
-        }
-    }
-
-    pub fn add_step(&mut self, step: (When, Action)) {
-        let (place, (When::At(time) | When::Step(_, _, time), _)) = (self.steps.len(), step);
-        self.steps.push(Some(step));
-        self.enqueue(time.max(self.now), place as u64, Due::Step(place));
-    }
-
-    pub fn at(&mut self, time: Time, due: Due) {
-        self.queued += 1;
-        self.enqueue(time, self.queued, due);
-    }
-
-    fn enqueue(&mut self, time: Time, order: u64, due: Due) {
-        let slot = self.free_slots.pop().unwrap_or_else(|| {
-            self.slots.push(None);
-            self.slots.len() - 1
-        });
-        self.slots[slot] = Some(due);
-        self.queue.push(Reverse((time, order, slot)));
+    /// The latest state that any replica of the cluster group has reached.
+    pub fn cluster(&self) -> Ref<'_, Cluster> {
+        Ref::map(self.checker.borrow(), |checker| &checker.cluster)
     }
 
     pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
@@ -221,7 +154,7 @@ impl World {
     pub fn note(&mut self, line: Line) {
         self.coverage.count(&line);
         if self.options.tell {
-            self.lines.push((self.now, line));
+            self.sim.note(line);
         }
     }
 
@@ -230,88 +163,86 @@ impl World {
             return self.export(from, to, packet);
         }
         if from == to {
-            return self.at(self.now + Span(50), Due::Packet(from, to, packet));
+            return self.sim.after(LOOPBACK, Due::Packet(from, to, packet));
         }
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
-        if self.are_apart(from, to) {
-            return;
+        if !self.are_apart(from, to) {
+            self.sim.send(gateway(from), gateway(to), traffic(&packet), Due::Packet(from, to, packet));
         }
-        let (latency, loss_ppm) = (self.script.latency, (self.now < self.calm).then_some(self.script.loss_ppm));
-        let network = Network { now: self.now, latency, loss_ppm, disturbances: &self.disturbances };
-        let Some((arrival, echo)) = network.arrival(&mut self.rng, gateway(from), gateway(to), traffic(&packet)) else {
+    }
+
+    /// The scheduler that a node's program knows.
+    fn program(&self, node: NodeId) -> Version {
+        if self.script.old.contains(node) { Version::FIRST } else { Version::LATEST }
+    }
+
+    /// The first state of a node's replica.
+    fn blank(&self, node: NodeId, group: Group) -> Observed {
+        let checker = self.checker.clone();
+        if group == Group::Cluster {
+            let mut blank = self.blank.clone();
+            blank.program = self.program(node);
+            return Observed::new(blank, move |entry, group, _| checker.borrow_mut().cluster_applied(entry, group));
+        }
+        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        let chunk = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
+        let blank = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk);
+        let blank = blank.with_mailboxes(self.script.mailbox_bytes);
+        Observed::new(blank, move |entry, group, applied| checker.borrow_mut().data_applied(entry, applied, group))
+    }
+
+    fn start(&mut self, id: NodeId) {
+        let (now, seed) = (self.sim.now, self.sim.rng.bits());
+        let Some(machine) = self.machine(id).filter(|machine| machine.node.is_none() && !machine.diskless) else {
             return;
         };
-        if let Some(echo) = echo {
-            self.at(echo, Due::Packet(from, to, packet.clone()));
-        }
-        self.at(arrival, Due::Packet(from, to, packet));
+        let has = |group: &Group| machine.first_voters(*group).contains(&id) || machine.host.stores.contains_key(group);
+        let groups: Vec<_> = GROUPS.into_iter().filter(has).collect();
+        let node = machine.boot(now);
+        let mut node = self.connect(id, node);
+        node.program = self.program(id);
+        self.machines[id.0 as usize - 1].node = Some(node);
+        groups.into_iter().for_each(|group| self.start_replica(id, group, seed));
+        self.sim.wake_now(id);
     }
 
-    /// The scheduler that a node's program knows, and the first state of its replicas.
-    fn program(&self, node: NodeId) -> (Version, [Observed; 2]) {
-        let mut blank = self.blank.clone();
-        let program = if self.old.contains(node) { Version::FIRST } else { Version::LATEST };
-        if let [Observed::Cluster(group, _), _] = &mut blank {
-            group.program = program;
-        }
-        (program, blank)
+    fn start_replica(&mut self, id: NodeId, group: Group, seed: u64) {
+        let (now, salt, blank) = (self.sim.now, group as u64, self.blank(id, group));
+        let Some(machine) = self.machine(id) else { return };
+        let config = sim::settings(machine.first_voters(group));
+        machine.host.recover(now, (group, salt + 1), &config, blank, seed ^ salt);
     }
 
-    fn start(&mut self, node: NodeId) {
-        let (now, seed, (program, blank)) = (self.now, self.rng.bits(), self.program(node));
-        let Some(machine) = self.machine(node).filter(|machine| machine.node.is_none() && !machine.diskless) else {
-            return;
-        };
-        machine.start(now, &blank, seed);
-        (machine.paused, machine.wake) = ((now, false), Some(now));
-        let mut process = machine.node.take().map(|process| self.connect(node, process));
-        process.iter_mut().for_each(|process| process.program = program);
-        self.machine(node).into_iter().for_each(|machine| machine.node = process.take());
-        self.at(now, Due::Wake(node));
-    }
-
-    /// Passes a packet or, without one, a wake-up to a node.
+    /// Passes a packet or, without one, a wake-up to a node. A node gets a replica with its group's first message.
     fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
-        let now = self.now;
+        let now = self.sim.now;
         if let Some((_, Packet::Raft(group, _))) = input
-            && self.machine(id).is_some_and(|machine| machine.lacks(group))
+            && self.machine(id).is_some_and(|machine| machine.node.is_some() && machine.host.raft(group).is_none())
         {
-            let (seed, (_, blank)) = (self.rng.bits(), self.program(id));
-            self.machine(id).into_iter().for_each(|machine| machine.start_replica(now, group, &blank, seed));
+            let seed = self.sim.rng.bits();
+            self.start_replica(id, group, seed);
         }
         let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
         let Some(machine) = running else { return };
         let (awake, timers_first) = machine.paused;
         match input {
             Some((from, packet)) if now < awake => {
-                return self.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
+                return self.sim.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
             }
             Some((from, packet)) => machine.on_packet(now, from, packet, &mut self.outbox),
-            None if machine.wake != Some(now) => return,
-            None => {
-                machine.wake = None;
-                if now >= awake {
-                    machine.on_wake(now, &mut self.outbox);
-                }
-            }
+            None if now < awake => {}
+            None => machine.on_wake(now, &mut self.outbox),
         }
-        let Some(node) = &machine.node else { return };
+        let (Some(node), Some(deadline)) = (&machine.node, machine.deadline()) else { return };
         let life = node.life();
-        self.observer.borrow_mut().checker.stepped(id, node);
-        let deadline =
-            machine.deadline().map(|deadline| deadline.max(now + Span(1)).max(awake + Span((!timers_first).into())));
-        if let Some(deadline) = deadline.filter(|deadline| machine.wake.is_none_or(|wake| *deadline < wake)) {
-            machine.wake = Some(deadline);
-            self.at(deadline, Due::Wake(id));
-        }
+        self.checker.borrow_mut().stepped(id, node);
+        self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
 
         let mut outbox = core::mem::take(&mut self.outbox);
-        if let Some(broken) = outbox.broken.take() {
-            self.observer.borrow_mut().checker.broken.get_or_insert(broken);
-        }
-        let decisions = core::mem::take(&mut self.observer.borrow_mut().decisions);
+        self.sim.judge.check(outbox.broken.take().map_or(Ok(()), Err));
+        let decisions = core::mem::take(&mut self.checker.borrow_mut().decisions);
         decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
         outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
         if let Some(message) = outbox.announcement.take() {
@@ -320,13 +251,13 @@ impl World {
         }
         for effect in outbox.effects.drain(..) {
             if let Effect::Reply(client, number, reply) = &effect {
-                self.observer.borrow_mut().checker.replied((id, life), (*client, *number), reply);
+                self.checker.borrow_mut().replied((id, life), (*client, *number), reply);
             }
             self.carry_out(id, effect);
         }
         self.outbox = outbox;
         if let Some(Promise::Unsuspected(steady)) = self.script.promise {
-            let checker = &mut self.observer.borrow_mut().checker;
+            let checker = self.checker.borrow();
             let suspect = checker.cluster.members.get(&steady).is_some_and(|member| member.health != Health::Up);
             checker.require(!suspect, Invariant::Steady, || format!("{steady} became suspect"));
         }
@@ -338,10 +269,8 @@ impl World {
                 if let (Message::Probe(Probe::PingFor(node)), Some(Promise::Undoubted(steady, from))) =
                     (&message, self.script.promise)
                 {
-                    let checker = &mut self.observer.borrow_mut().checker;
-                    checker.require(*node != steady || self.now < from, Invariant::Steady, || {
-                        format!("{id} doubts {steady}")
-                    });
+                    let is_kept = *node != steady || self.sim.now < from;
+                    self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} doubts {steady}"));
                 }
                 self.send(id, to, Packet::Node(message));
             }
@@ -349,7 +278,7 @@ impl World {
             Effect::Reply(client, number, reply) => self.send(id, OUTSIDE, Packet::Reply(client, number, reply)),
             Effect::Note(event) => {
                 if let Event::Began(_, step) = event {
-                    self.trigger(step);
+                    self.coverage.faults_at_steps += self.sim.trigger(step, |_| Span(0));
                 }
                 if let (Event::Refused(_), Some(machine)) = (&event, self.machine(id)) {
                     machine.refused = true;
@@ -373,22 +302,15 @@ impl World {
     fn review(&mut self) {
         self.spawn();
         self.review_effects();
-        if !self.settled && self.now >= self.calm && self.steps.iter().all(Option::is_none) && !self.is_excused() {
-            match self.unsettled() {
-                None => self.settled = true,
-                Some(what) => self.observer.borrow_mut().checker.require(
-                    self.now < self.calm + PATIENCE,
-                    Invariant::Progress,
-                    || what,
-                ),
-            }
+        if !self.sim.settled && self.sim.is_calm() && !self.is_excused() {
+            self.sim.settled = self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
         }
-        self.at(self.now + REVIEW, Due::Review);
+        self.sim.after(REVIEW, Due::Review);
     }
 
     /// An endless run may keep a cut, lose a majority for good, or promote a dead node. The cluster then owes no progress.
     pub fn is_excused(&self) -> bool {
-        let cluster = &self.observer.borrow().checker.cluster;
+        let cluster = &self.cluster();
         let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
         let runs = |id: &NodeId| {
             self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone) && !is_banned(id)
@@ -404,12 +326,12 @@ impl World {
                 stages.iter().all(|voters| has_majority(voters)) && with(&[Vote::Gaining]).iter().all(runs)
             }
         };
-        self.endless && !(whole && self.cuts.is_empty())
+        self.sim.endless && !(whole && self.cuts.is_empty())
     }
 
     /// The first thing that keeps the run from ending.
     pub fn unsettled(&self) -> Option<String> {
-        let cluster = &self.observer.borrow().checker.cluster;
+        let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
             let life = machine.node.as_ref().map(Node::life);
@@ -435,15 +357,17 @@ impl World {
         if let Some(chore) = cluster.chores.first() {
             return Some(format!("the data group does not learn that {chore}"));
         }
-        if let Some(what) = self.observer.borrow().checker.mailboxes.undelivered(cluster) {
+        if let Some(what) = self.checker.borrow().mailboxes.undelivered(cluster) {
             return Some(what);
         }
         // The checker has seen to it that no node fits a pending agent.
         let pending = |client: &Client| {
             cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
         };
-        let waiting =
-            self.clients.iter().find(|client| client.served.is_none_or(|began| began < self.calm) && !pending(client));
+        let waiting = self
+            .clients
+            .iter()
+            .find(|client| client.served.is_none_or(|began| began < self.sim.calm) && !pending(client));
         waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
     }
 }

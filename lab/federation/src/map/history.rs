@@ -11,9 +11,10 @@ use quorumscope_federation::scheduler::Explanation;
 use quorumscope_federation::types::{AgentId, Seq};
 use serde::Serialize;
 
-use crate::agents::script::{Action, FOREVER};
-use crate::agents::{Line, Live};
+use crate::agents::script::Action;
+use crate::agents::{Line, World};
 use crate::map::millis;
+use crate::sim::FOREVER;
 
 const RECOVERY: [&str; 5] = ["suspend", "confirm", "reassign", "recover", "resume"];
 /// A procedure whose next step takes longer than this is waiting, which needs no slow motion.
@@ -240,9 +241,9 @@ impl History {
     }
 
     /// Folds what has happened since the last call.
-    pub fn follow(&mut self, live: &Live) {
-        let now = millis(live.now());
-        for (_, line) in live.lines().iter().skip(self.folded) {
+    pub fn follow(&mut self, live: &World) {
+        let now = millis(live.sim.now);
+        for (_, line) in live.sim.lines.iter().skip(self.folded) {
             let entry = entry(now, line);
             let is_news = match line {
                 Line::Decided(decision) => {
@@ -254,7 +255,7 @@ impl History {
             };
             self.log.extend(is_news.then_some(entry));
         }
-        self.folded = live.lines().len();
+        self.folded = live.sim.lines.len();
 
         for (known, (group, name)) in self.leaders.iter_mut().zip([(Group::Cluster, "cluster"), (Group::Data, "data")])
         {
@@ -267,7 +268,7 @@ impl History {
         for (agent, track) in &mut self.tracks {
             if let Some(recovery) = open(&mut track.recovery)
                 && let Some(before) = recovery.serves_after
-                && live.latest(*agent).is_some_and(|(seq, _)| seq > before)
+                && live.checker.borrow().latest(*agent).is_some_and(|(seq, _)| seq > before)
             {
                 recovery.reach("resume", now);
                 recovery.end("done", now);
@@ -276,7 +277,7 @@ impl History {
         }
     }
 
-    fn on_decision(&mut self, decision: &Decision, entry: &Entry, live: &Live) {
+    fn on_decision(&mut self, decision: &Decision, entry: &Entry, live: &World) {
         let mut on_health = |node: NodeId| {
             self.tracks.iter_mut().for_each(|(agent, track)| track.on_health(*agent, node, decision, entry));
         };

@@ -72,7 +72,6 @@ pub trait Run {
 }
 
 /// One run of agents.
-#[derive(Debug)]
 pub struct Map {
     player: Player,
     history: History,
@@ -99,7 +98,7 @@ impl Map {
 
     /// The present instant. It has the layout if that has changed, and the entries of the log that are new.
     pub fn frame(&mut self) -> Frame<'_> {
-        let (layout, over) = (Layout::of(self.player.live()), self.is_over());
+        let (layout, over) = (Layout::of(&self.player.live), self.is_over());
         let changed = layout != self.layout;
         self.layout = layout;
         let log = self.history.take_log();
@@ -115,16 +114,16 @@ impl Map {
 
 impl Run for Map {
     fn now(&self) -> u32 {
-        millis(self.player.live().now())
+        millis(self.player.live.now())
     }
 
     fn is_over(&self) -> bool {
-        self.player.live().is_broken() || self.player.live().now() >= MAX_TIME
+        self.player.live.violation().is_some() || self.player.live.now() >= MAX_TIME
     }
 
     fn tick(&mut self) {
-        self.player.run_until(self.player.live().now() + TICK);
-        self.history.follow(self.player.live());
+        self.player.run_until(self.player.live.now() + TICK);
+        self.history.follow(&self.player.live);
     }
 
     fn unread(&self) -> usize {

@@ -9,7 +9,7 @@ use quorumscope_federation::types::{AgentId, Kind};
 use serde::Serialize;
 
 use crate::agents::script::Zones;
-use crate::agents::{Live, Service, named};
+use crate::agents::{Service, World, named};
 use crate::map::history::{Entry, History, Procedure};
 use crate::map::millis;
 use crate::scenario::{Player, Scenario, Status};
@@ -142,20 +142,21 @@ impl<'a> Setup<'a> {
 }
 
 impl Layout {
-    pub(crate) fn of(live: &Live) -> Self {
+    pub(crate) fn of(live: &World) -> Self {
         let cluster = live.cluster();
-        let sites = live.nodes().map(|node| {
-            let kind = match cluster.roster.members().get(&node.id).map(|it| it.applicant.profile.kind) {
+        let sites = (1..=live.machines.len() as u32).map(NodeId).map(|node| {
+            let (zone, capacity) = live.site(node).unwrap_or_default();
+            let kind = match cluster.roster.members().get(&node).map(|it| it.applicant.profile.kind) {
                 Some(Kind::Voter) => "voter",
                 Some(Kind::Observer) | None => "observer",
                 Some(Kind::Edge) => "edge",
             };
-            Site { zone: node.zone.0, kind, room: node.capacity.cpu_milli / named::room(1).cpu_milli }
+            Site { zone: zone.0, kind, room: capacity.cpu_milli / named::room(1).cpu_milli }
         });
         Self {
             sites: sites.collect(),
-            links: live.watches().map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
-            cuts: live.cuts().iter().map(numbers).collect(),
+            links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
+            cuts: live.cuts.iter().map(numbers).collect(),
             topology: match cluster.topology() {
                 Topology::Mesh => "mesh",
                 Topology::HubAndSpoke => "hub-and-spoke",
@@ -167,7 +168,7 @@ impl Layout {
 
 impl<'a> Frame<'a> {
     pub(crate) fn of(player: &'a Player, history: &'a History) -> Self {
-        let (live, scenario) = (player.live(), player.scenario());
+        let (live, scenario) = (&player.live, player.scenario());
         let met =
             player.expectations().map(|(it, met)| (met.is_some() || live.now() >= it.by).then_some(met.is_some()));
         Self {
@@ -187,43 +188,58 @@ impl<'a> Frame<'a> {
                 .collect(),
             procedures: history.procedures().collect(),
             log: Vec::new(),
-            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail)),
+            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
             met: met.collect(),
             answers: (0..scenario.questions.len()).map(|it| player.answer(it).map(|(choice, _)| choice)).collect(),
         }
     }
 }
 
+/// Each running watcher, each node that it probes, and its φ for that node.
+fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
+    (1..).map(NodeId).zip(&live.machines).flat_map(|(id, machine)| {
+        let now = machine.host.now(live.sim.now).mono;
+        let levels = machine.node.iter().flat_map(move |node| node.detector().levels(now));
+        levels.map(move |(watched, phi)| (id, watched, phi))
+    })
+}
+
 /// Each watcher has a φ of its own. The map shows the leader's, or else the highest of a watcher that is up and
 /// on the leader's side of each cut.
-fn nodes(live: &Live) -> Vec<Node> {
+fn nodes(live: &World) -> Vec<Node> {
     let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
-    let states: Vec<_> = live.nodes().collect();
+    let (now, machines) = (live.sim.now, || (1..).map(NodeId).zip(&live.machines));
     let place = |node: NodeId| (node.0 as usize).wrapping_sub(1);
     let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_apart(node, leader));
-    let counts: Vec<bool> = states.iter().map(|it| !it.paused && is_heard(it.id)).collect();
-    let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; states.len()];
-    for (watcher, watched, phi) in live.watches().filter(|(watcher, ..)| counts.get(place(*watcher)) == Some(&true)) {
+    let counts: Vec<bool> = machines().map(|(id, machine)| now >= machine.paused.0 && is_heard(id)).collect();
+    let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; counts.len()];
+    for (watcher, watched, phi) in watches(live).filter(|(watcher, ..)| counts.get(place(*watcher)) == Some(&true)) {
         if let Some(level) = levels.get_mut(place(watched)) {
             *level = (*level).max(Some((leader == Some(watcher), phi, watcher)));
         }
     }
-    let nodes = states.iter().zip(levels).map(|(state, level)| Node {
-        status: Status::of(&cluster, state.id),
-        power: match (state.running, state.paused) {
-            (true, false) => "on",
-            (true, true) => "paused",
-            (false, _) => "off",
+    let nodes = machines().zip(levels).map(|((id, machine), level)| Node {
+        status: Status::of(&cluster, id),
+        power: match machine.node {
+            Some(_) if now < machine.paused.0 => "paused",
+            Some(_) => "on",
+            None => "off",
         },
         phi: level.map(|(_, phi, watcher)| (watcher.0, phi.0 / 100)),
-        lease: millis(Time(state.lease.0)),
+        lease: machine
+            .node
+            .as_ref()
+            .map_or(0, |node| millis(Time(0) + (node.lease_end() - machine.host.now(now).mono))),
     });
     nodes.collect()
 }
 
-fn agent(live: &Live, id: AgentId, agent: &Agent) -> AgentView {
-    let count =
-        live.latest(id).and_then(|(_, state)| Some(u64::from_le_bytes(state.get(b"count")?[..].try_into().ok()?)));
+fn agent(live: &World, id: AgentId, agent: &Agent) -> AgentView {
+    let count = live
+        .checker
+        .borrow()
+        .latest(id)
+        .and_then(|(_, state)| Some(u64::from_le_bytes(state.get(b"count")?[..].try_into().ok()?)));
     let role = |role| match role {
         Role::Holder => "holder",
         Role::Standby => "standby",

@@ -1,25 +1,27 @@
 //! What is there to draw of partitioned state? A range is its first slot and the slot after its last.
 
 use quorumscope_core::types::{NodeId, Span};
-use quorumscope_federation::shard::Range;
+use quorumscope_federation::shard::{GroupId, Range};
 use serde::Serialize;
 
 use crate::map::history::Entry;
 use crate::map::scene::Setup;
 use crate::map::{Run, millis};
 use crate::scenario::{MAX_TIME, ScenarioError, ShardScenario, TICK};
-use crate::shards::{Live, Progress};
+use crate::shards::{Decision, Line, Progress, World};
+use crate::sim::{self, Host, Live};
 
 /// By this time the groups have their preferred leaders and some keys.
 const START: u32 = 1_900;
 /// A move whose next step takes longer than this is waiting, which needs no slow motion.
 const HURRY: Span = Span::from_millis(120);
+/// A request that has been open for this long is waiting.
+const WAITING: Span = Span::from_millis(600);
 
 /// One run of a scenario with the table `[shards]`.
-#[derive(Debug)]
 pub struct Shards {
     scenario: ShardScenario,
-    live: Live,
+    live: Live<World>,
     log: Vec<Entry>,
 }
 
@@ -76,7 +78,7 @@ impl Shards {
     /// The text is no such scenario.
     pub fn new(text: &str) -> Result<Self, ScenarioError> {
         let scenario = ShardScenario::read(text)?;
-        Ok(Self { live: Live::new(&scenario.script), scenario, log: Vec::new() })
+        Ok(Self { live: Live::new(World::new(&scenario.script)), scenario, log: Vec::new() })
     }
 
     /// What does not change during the run.
@@ -89,38 +91,41 @@ impl Shards {
 
     /// The present instant, with the entries of the log that are new.
     pub fn frame(&mut self) -> Frame {
-        let (live, script, map) = (&self.live, &self.scenario.script, self.live.map());
+        let (live, script, checker) = (&self.live, &self.scenario.script, self.live.checker.borrow());
+        let map = checker.group(GroupId::Global).and_then(|group| group.map());
         let is_open = |it: &&Progress| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
-        let open = live.moves().find(is_open);
-        let moving = open.or(live.moves().next_back()).map(|&Progress { order, driver, stage, .. }| {
-            let outcome = if live.has_installed(order.id) { "done" } else { "refused" };
+        let open = live.driven.values().find(is_open);
+        let moving = open.or(live.driven.values().next_back()).map(|&Progress { order, driver, stage, .. }| {
+            let outcome = if checker.installed.contains(&order.id) { "done" } else { "refused" };
             let (range, from, to, outcome) =
                 (ends(order.range), order.from, order.to, open.is_none().then_some(outcome));
             Moving { range, from, to, driver: driver.0, stage: stage.name(), outcome }
         });
         let groups = script.groups.iter().filter_map(|(id, voters)| {
-            let state = live.group(*id)?;
-            let served = state.served.iter().map(|range| (Some(*range), "served"));
-            let parts = served.chain([(state.frozen, "frozen"), (state.arriving, "arriving")]);
+            let store = &checker.group(*id)?.store;
+            let (frozen, arriving) = store.in_transit();
+            let served = store.served().map(|range| (Some(range), "served"));
+            let parts = served.chain([(frozen, "frozen"), (arriving, "arriving")]);
             Some(Group {
                 name: id.to_string(),
                 voters: voters.iter().map(|node| node.0).collect(),
-                leader: state.leader.map(|node| node.0),
+                leader: sim::leader(live.hosts.values(), *id).map(|node| node.0),
                 parts: parts.filter_map(|(range, word)| Some((ends(range?), word))).collect(),
-                keys: state.keys.into_iter().map(|(name, slot, revision)| (name, slot.0, revision)).collect(),
+                keys: store.keys.iter().map(|((slot, key), value)| (key.clone(), slot.0, value.revision)).collect(),
             })
         });
+        let waiting = live.clients().filter(|client| client.began().is_some_and(|began| began + WAITING <= live.now()));
         Frame {
             time: self.now(),
             end: millis(self.scenario.end),
             over: self.is_over(),
             hurried: open.is_some_and(|it| live.now() < it.since + HURRY),
-            violation: live.violation().map(|(invariant, detail)| (invariant.to_string(), detail)),
-            up: (1..=script.nodes()).map(|node| live.is_up(NodeId(node))).collect(),
+            violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
+            up: (1..=script.nodes()).map(|node| live.hosts.get(&NodeId(node)).is_some_and(Host::is_up)).collect(),
             ranges: map.iter().flat_map(|map| map.ranges()).map(|(range, id)| (ends(range), id.to_string())).collect(),
             groups: groups.collect(),
             moving,
-            clients: [script.clients.len(), live.waiting()],
+            clients: [script.clients.len(), waiting.count()],
             log: core::mem::take(&mut self.log),
         }
     }
@@ -136,14 +141,17 @@ impl Run for Shards {
     }
 
     fn tick(&mut self) {
+        let known = self.live.sim.lines.len();
         self.live.run_until(self.live.now() + TICK);
-        for (_, line) in self.live.take_lines() {
-            let (who, what) = line.split_once(' ').map_or(("", ""), |(who, what)| (who, what.trim_start()));
-            let kind = if what.starts_with("refuses the operator") { "refusal" } else { "decision" };
-            let (kind, text) = match who {
-                "script" => ("action", what.replace(['{', '}'], "")),
-                "global" => (kind, format!("the global group {what}")),
-                _ => (if who.starts_with('n') { "event" } else { kind }, format!("{who} {what}")),
+        for (_, line) in &self.live.sim.lines[known..] {
+            let (kind, text) = match line {
+                Line::Did(action) => ("action", format!("{action:#}")),
+                Line::Drives(node, order) => ("event", format!("{node} drives {order}")),
+                Line::Decided(group, decision) => {
+                    let kind = if matches!(decision, Decision::Declined(_)) { "refusal" } else { "decision" };
+                    let who = if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
+                    (kind, format!("{who} {decision}"))
+                }
             };
             self.log.push(Entry { time: self.now(), kind, text });
         }
@@ -155,7 +163,7 @@ impl Run for Shards {
 
     fn extend(&mut self, text: &str) -> Result<(), ScenarioError> {
         let longer = ShardScenario::read(text)?;
-        longer.script.steps.iter().skip(self.scenario.script.steps.len()).for_each(|step| self.live.add_step(*step));
+        self.live.extend(&longer.script.steps);
         self.scenario = longer;
         Ok(())
     }

@@ -30,7 +30,7 @@ fn answers(lesson: &str) -> Vec<String> {
     let mut map = map(examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap().1);
     let (end, questions) = (map.player.scenario().end, map.player.scenario().questions.clone());
     map.run_until(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| millis(choice.by)).max().unwrap());
-    assert_eq!(map.player.live().violation(), None);
+    assert_eq!(map.player.live.violation(), None);
     let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
     let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
         let (choice, time) = map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.ask));
@@ -123,7 +123,7 @@ fn each_witness_breaks_its_invariant_on_the_map() {
     for rule in examples::rules() {
         let mut map = map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
-        assert_eq!(map.player.live().violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");
+        assert_eq!(map.player.live.violation().map(|it| it.invariant), Some(named::witness(*rule).1), "{rule}");
     }
 }
 

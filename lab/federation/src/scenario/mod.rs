@@ -23,7 +23,8 @@ use serde::{Deserialize, Serialize};
 pub use shards::ShardScenario;
 
 use crate::agents::script::Zones;
-use crate::agents::{Live, Options, Report, Script, Service};
+use crate::agents::{Options, Report, Script, Service, World};
+use crate::sim::Live;
 
 /// The longest file.
 pub const MAX_BYTES: usize = 64 << 10;
@@ -151,7 +152,7 @@ impl Status {
 }
 
 impl Fact {
-    fn holds(&self, live: &Live) -> bool {
+    fn holds(&self, live: &World) -> bool {
         let is_in =
             |node: Option<NodeId>, place: &Place| node.map_or(place.nodes.is_empty(), |it| place.nodes.contains(&it));
         match self {
@@ -190,10 +191,9 @@ impl Display for Expectation {
 }
 
 /// Runs a scenario and judges its expectations.
-#[derive(Debug)]
 pub struct Player {
     scenario: Scenario,
-    live: Live,
+    pub(crate) live: Live<World>,
     /// When each expectation was met.
     met: Vec<Option<Time>>,
     /// For each question, the choice that came true first, and when.
@@ -205,7 +205,7 @@ impl Player {
     #[must_use]
     pub fn new(scenario: Scenario, runtime: Arc<dyn Runtime>) -> Self {
         let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
-        let live = Live::new(&scenario.script, &Options { rules, tell: true, runtime });
+        let live = Live::new(World::new(&scenario.script, &Options { rules, tell: true, runtime }));
         let (met, answers) = (vec![None; scenario.expectations.len()], vec![None; scenario.questions.len()]);
         Self { scenario, live, met, answers }
     }
@@ -216,21 +216,15 @@ impl Player {
         &self.scenario
     }
 
-    /// The run.
-    #[must_use]
-    pub fn live(&self) -> &Live {
-        &self.live
-    }
-
     /// Goes on with a scenario that is the present one and further steps. These must lie in the future.
     pub fn extend(&mut self, longer: Scenario) {
-        longer.script.steps.iter().skip(self.scenario.script.steps.len()).for_each(|step| self.live.add_step(*step));
+        self.live.extend(&longer.script.steps);
         (self.scenario.script.steps, self.scenario.end) = (longer.script.steps, longer.end);
     }
 
     /// Runs until this time, [`MAX_TIME`] or the first violation.
     pub fn run_until(&mut self, end: Time) {
-        while self.live.now() + TICK <= end.min(MAX_TIME) && !self.live.is_broken() {
+        while self.live.now() + TICK <= end.min(MAX_TIME) && self.live.violation().is_none() {
             self.live.run_until(self.live.now() + TICK);
             let (now, live) = (self.live.now(), &self.live);
             let is_met =
@@ -258,6 +252,6 @@ impl Player {
     /// Ends the run.
     #[must_use]
     pub fn report(self) -> Report {
-        self.live.report()
+        self.live.into_world().report()
     }
 }

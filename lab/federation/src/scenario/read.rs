@@ -12,8 +12,9 @@ use toml::Spanned;
 
 use super::file::{self, File, Word};
 use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Question, Scenario, ScenarioError, TICK};
-use crate::agents::script::{Action, FOREVER, Invitation, When, Zones};
+use crate::agents::script::{Action, Invitation, When, Zones};
 use crate::agents::{Script, named};
+use crate::sim::FOREVER;
 
 /// The bounds keep a run drawable, and fast enough to watch.
 const MAX_NODES: u32 = 200;
@@ -22,7 +23,7 @@ const MAX_ZONES: u32 = 6;
 const MAX_AGENTS: usize = 32;
 const MAX_STEPS: usize = 10_000;
 /// Without `until` a run goes on for this long after its last step.
-const AFTERMATH: Span = Span::from_secs(10);
+pub(super) const AFTERMATH: Span = Span::from_secs(10);
 
 const TOPOLOGIES: [(&str, Topology); 3] =
     [("mesh", Topology::Mesh), ("hub-and-spoke", Topology::HubAndSpoke), ("gossip", Topology::Gossip)];
@@ -115,8 +116,7 @@ fn scenario(file: &File) -> Read<Scenario> {
     let mut questions: Vec<_> = file.question.iter().map(|it| names.question(it)).collect::<Read<_>>()?;
     questions.sort_by_key(|question| question.at);
 
-    let last_step = script.steps.iter().map(|(When::At(time) | When::Step(_, _, time), _)| *time).max();
-    let last_step = last_step.unwrap_or_default();
+    let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
     let until = file.until.as_ref().map_or(Ok(last_step + AFTERMATH), time)?;
     let judged = expectations.iter().chain(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| choice));
     let end = judged.map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
@@ -185,9 +185,8 @@ pub(super) fn time(word: &Word) -> Read<Time> {
 }
 
 fn when(step: &file::Step) -> Read<When> {
-    let at = time(&step.at)?;
-    let Some(during) = &step.during else { return Ok(When::At(at)) };
-    Ok(When::Step(one_of(during, &Step::ALL.map(|step| (step.to_string(), step)))?, Span(0), at))
+    let steps = Step::ALL.map(|step| (step.to_string(), step));
+    Ok(When::new(time(&step.at)?, optional(&step.during, |during| one_of(during, &steps))?))
 }
 
 pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<T>) -> Read<Option<T>> {

@@ -1,22 +1,20 @@
 //! A scenario of partitioned state: a file with the table `[shards]`.
 
 use quorumscope_core::types::{Span, Time};
-use quorumscope_federation::shard::{GroupId, Rule, SLOTS, Slot, Stage};
+use quorumscope_federation::shard::{GroupId, Rule, Rules, SLOTS, Slot, Stage};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::file::Word;
-use super::read::{Read, located, number, numbered, one_of, optional, parse, time, wrong};
+use super::read::{AFTERMATH, Read, located, number, numbered, one_of, optional, parse, time, wrong};
 use super::{MAX_TIME, ScenarioError};
-use crate::agents::script::{Disturbance, Nodes, Traffic};
 use crate::shards::{self, Action, Script};
+use crate::sim::{Disturbance, Nodes, Traffic, When};
 
 /// So many groups fit the picture.
 const MAX_GROUPS: u32 = 6;
 /// A fault without `for` lasts this long.
 const FAULT: Span = Span::from_secs(3);
-/// A run goes on for this long after its last step.
-const AFTERMATH: Span = Span::from_secs(10);
 
 /// A checked file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,13 +89,14 @@ fn scenario(file: File) -> Read<ShardScenario> {
     };
     let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
     let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<Read<_>>()?;
-    (script.seed, script.settings.off) = (file.seed.unwrap_or(script.seed), without.iter().copied().collect());
+    script.seed = file.seed.unwrap_or(script.seed);
+    script.settings.rules = without.iter().copied().fold(Rules::default(), Rules::without);
     for step in &file.step {
         let stages = Stage::ALL.map(|stage| (stage.name(), stage));
         let during = optional(&step.get_ref().during, |stage| one_of(stage, &stages))?;
-        script.steps.push((time(&step.get_ref().at)?, during, action(step, &script)?));
+        script.steps.push((When::new(time(&step.get_ref().at)?, during), action(step, &script)?));
     }
-    let last_step = script.steps.iter().map(|(time, ..)| *time).max().unwrap_or_default();
+    let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
     let (name, about, end) = (file.name, file.about, (last_step + AFTERMATH).min(MAX_TIME));
     Ok(ShardScenario { name, about, script, without, end })
 }

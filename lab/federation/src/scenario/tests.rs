@@ -43,7 +43,7 @@ fn each_kind_of_step_has_its_effect() {
         ]"#,
     );
     let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
-    assert_eq!((unmet, player.live().violation()), (Vec::new(), None));
+    assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
 }
 
 #[test]
@@ -66,8 +66,8 @@ fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
         ]
         expect = [{ at = "9s", node = "n9", is = "up", agent = "a1", writes = "answered" }]"#,
     );
-    assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live().violation().is_none());
-    let lines: String = player.live().lines().iter().map(|(_, line)| format!("{line}\n")).collect();
+    assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none());
+    let lines: String = player.live.sim.lines.iter().map(|(_, line)| format!("{line}\n")).collect();
     for (node, why) in [(5, "token's secret"), (6, "has expired"), (7, "no member"), (8, "another cluster")] {
         assert!(lines.lines().any(|line| line.starts_with(&format!("n{node} ")) && line.contains(why)), "{lines}");
     }
@@ -115,7 +115,7 @@ fn steps_that_are_added_during_a_run_give_the_run_of_the_longer_file() {
 
 #[test]
 fn progress_is_owed_only_with_a_majority_and_without_a_cut() {
-    let broken = |rest| played(&format!("until = '95s'\n{rest}")).live().violation().map(|it| it.invariant);
+    let broken = |rest| played(&format!("until = '95s'\n{rest}")).live.violation().map(|it| it.invariant);
     assert_eq!(broken("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
     assert_eq!(broken("script = 'no-lease-is-suspect'\nwithout = ['no-lease-is-suspect']"), Some(Invariant::Progress));
     let cut = "nodes = 4\nvoters = 1\ntopology = 'hub-and-spoke'\nstep = [{ at = '2s', cut = 'z2' }]";
@@ -131,7 +131,7 @@ fn an_operators_mistakes_in_free_play_raise_no_false_alarm() {
         "{ at = '2s', crash = 'n4' }, { at = '2100ms', promote = 'n4' }",
         "{ at = '2s', lose-disk = 'n1' }, { at = '2100ms', demote = 'n3' }",
     ] {
-        assert_eq!(played(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live().violation(), None, "{steps}");
+        assert_eq!(played(&format!("nodes = 4\nuntil = '98s'\nstep = [{steps}]")).live.violation(), None, "{steps}");
     }
 }
 

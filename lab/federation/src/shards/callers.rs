@@ -13,13 +13,14 @@ use quorumscope_federation::shard::{
 use quorumscope_federation::types::{decode, encode};
 
 use super::check::Request;
-use super::world::{Due, OUTSIDE, World};
+use super::world::{Due, World};
+use crate::sim::OUTSIDE;
 
 const TIMEOUT: Span = Span::from_millis(300);
 const AFTER_REFUSAL: Span = Span::from_millis(20);
 const THINKING: (Span, Span) = (Span::from_millis(5), Span::from_millis(150));
 
-pub(super) struct Caller {
+pub struct Caller {
     pub home: NodeId,
     pub job: Job,
     /// The numbers of the first and the last attempt of the open question.
@@ -29,13 +30,13 @@ pub(super) struct Caller {
     timer: Time,
 }
 
-pub(super) enum Job {
+pub enum Job {
     Client(Box<Client>),
     Operator(Command),
     Mover(MoveId, Box<Mover>),
 }
 
-pub(super) struct Client {
+pub struct Client {
     /// When its last answered request began.
     pub served: Option<Time>,
     pub longest_wait: Span,
@@ -72,12 +73,13 @@ impl World {
 
     pub fn add_caller(&mut self, home: NodeId, job: Job) {
         self.called += 1;
-        self.callers.insert(ClientId(self.called), Caller { home, job, attempts: (1, 0), to: home, timer: self.now });
-        self.queue.push(self.now, Due::Timer(ClientId(self.called)));
+        self.callers
+            .insert(ClientId(self.called), Caller { home, job, attempts: (1, 0), to: home, timer: self.sim.now });
+        self.sim.at(self.sim.now, Due::Timer(ClientId(self.called)));
     }
 
     pub fn on_timer(&mut self, id: ClientId) {
-        let now = self.now;
+        let now = self.sim.now;
         if self.callers.get(&id).is_none_or(|caller| caller.timer != now) {
             return;
         }
@@ -87,7 +89,8 @@ impl World {
             Job::Operator(command) => (GroupId::Global, Question::Command(command.clone())),
             Job::Mover(order, mover) => {
                 let Some((stage, group, question)) = mover.question(Mono(now.0)) else { return };
-                self.trigger(stage);
+                let triggered = self.sim.trigger(stage, |rng| rng.span((Span(0), self.script.latency.0)));
+                self.checker.borrow_mut().coverage.faults_at_stages += triggered;
                 if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
                     (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
                 }
@@ -124,7 +127,7 @@ impl World {
             Job::Client(client) => self.on_answer(client, answer),
             Job::Operator(_) => return,
             Job::Mover(_, mover) => {
-                mover.on_answer(Mono(self.now.0), answer);
+                mover.on_answer(Mono(self.sim.now.0), answer);
                 Span(1)
             }
         };
@@ -132,8 +135,8 @@ impl World {
     }
 
     fn rest(&mut self, id: ClientId, mut caller: Caller, wait: Span) {
-        caller.timer = self.now + wait;
-        self.queue.push(caller.timer, Due::Timer(id));
+        caller.timer = self.sim.now + wait;
+        self.sim.at(caller.timer, Due::Timer(id));
         self.callers.insert(id, caller);
     }
 
@@ -141,16 +144,16 @@ impl World {
         let Some(session) = client.session else { return (GroupId::Global, Question::Command(Command::Open)) };
         let Some(map) = &client.map else { return (GroupId::Global, Question::Query(Query::Map)) };
         let (request, _) = client.open.get_or_insert_with(|| {
-            let key = format!("k{}", self.rng.below(self.script.keys));
-            let question = if self.rng.chance_ppm(client.reads_ppm) {
+            let key = format!("k{}", self.sim.rng.below(self.script.keys));
+            let question = if self.sim.rng.chance_ppm(client.reads_ppm) {
                 Question::Query(Query::Get(key.clone()))
             } else {
                 client.number.0 += 1;
-                let value = (self.rng.below(5) > 0).then(|| Bytes::from(self.rng.bits().to_string()));
+                let value = (self.sim.rng.below(5) > 0).then(|| Bytes::from(self.sim.rng.bits().to_string()));
                 let write = Write { key: key.clone(), value, request: Some((session, client.number)) };
                 Question::Command(Command::Write(write))
             };
-            (self.checker.borrow().invoked((client.scope, key), question), self.now)
+            (self.checker.borrow().invoked((client.scope, key), question), self.sim.now)
         });
         (client.scope.unwrap_or_else(|| map.group_of(Slot::of(&request.key.1))), request.question.clone())
     }
@@ -172,9 +175,9 @@ impl World {
         } else if let Some((request, began)) = client.open.take() {
             checker.completed(&request, &answer);
             if client.served.replace(began).is_some() {
-                client.longest_wait = client.longest_wait.max(Span(self.now.0 - began.0));
+                client.longest_wait = client.longest_wait.max(Span(self.sim.now.0 - began.0));
             }
-            return self.rng.span(THINKING);
+            return self.sim.rng.span(THINKING);
         }
         AFTER_REFUSAL
     }

@@ -3,18 +3,18 @@
 //! The checker sees each applied entry and each client's answers. It keeps the writes of each key in the order in which
 //! any group first applied them. As in [`crate::agents`], that order must agree with every answer and with real time.
 
-use core::fmt::Display;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Applied;
-use quorumscope_core::types::{Digest, RequestNumber, Time};
+use quorumscope_core::types::{Digest, RequestNumber};
 use quorumscope_federation::shard::{
     Answer, Command, Group, GroupId, MoveId, Question, Session, Slot, Value, Verdict, Write, Written,
 };
 use quorumscope_federation::types::{decode, digest};
 
-use super::{Coverage, Script};
+use super::{Coverage, Decision, Line, Script};
+use crate::sim::Judge;
 
 /// What every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,7 +46,7 @@ pub enum Invariant {
 type Key = (Option<GroupId>, String);
 
 /// A get or a write that has begun.
-pub(super) struct Request {
+pub struct Request {
     pub key: Key,
     pub question: Question,
     /// How many writes of the key some client had seen by then.
@@ -68,15 +68,13 @@ impl History {
     }
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Checker {
-    /// The first violation.
-    pub broken: Option<(Invariant, String)>,
+pub struct Checker {
+    judge: Judge<Invariant>,
     pub coverage: Coverage,
-    pub lines: Vec<(Time, String)>,
+    /// The lines that the world has not taken yet.
+    pub lines: Vec<Line>,
     /// The moves whose target has installed the range.
     pub installed: BTreeSet<MoveId>,
-    now: Time,
     /// The latest state that any replica has reached, and the digest after each entry.
     groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
     histories: BTreeMap<Key, History>,
@@ -89,9 +87,10 @@ fn scope(group: GroupId) -> Option<GroupId> {
 }
 
 impl Checker {
-    pub fn new(script: &Script) -> Self {
+    pub fn new(script: &Script, judge: Judge<Invariant>) -> Self {
         let groups = script.groups.iter().map(|(id, _)| (*id, (Group::new(*id, script.settings), Vec::new())));
-        Self { groups: groups.collect(), ..Self::default() }
+        let (coverage, lines, installed, histories, done) = Default::default();
+        Self { judge, coverage, lines, installed, groups: groups.collect(), histories, done }
     }
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {
@@ -103,18 +102,8 @@ impl Checker {
         digest(&self.groups.values().map(|(_, digests)| digests).collect::<Vec<_>>())
     }
 
-    pub fn advance(&mut self, now: Time) {
-        (self.now, self.coverage.events) = (now, self.coverage.events + 1);
-    }
-
-    pub fn note(&mut self, who: impl Display, what: impl Display) {
-        self.lines.push((self.now, format!("{:<7} {what}", who.to_string())));
-    }
-
-    pub fn require(&mut self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
-        if !holds && self.broken.is_none() {
-            self.broken = Some((invariant, detail()));
-        }
+    fn require(&self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
+        self.judge.require(holds, invariant, detail);
     }
 
     /// A replica has applied an entry.
@@ -236,40 +225,33 @@ impl Checker {
     }
 
     fn tell(&mut self, id: GroupId, group: &Group, command: &Command, answer: &Answer) {
-        let what = match (command, answer) {
-            (_, Answer::Refused(refusal)) => format!("refuses the operator: {refusal}"),
+        let decision = match (command, answer) {
+            (_, Answer::Refused(refusal)) => Decision::Declined(*refusal),
             (Command::Split(at), _) => {
                 self.coverage.splits += 1;
-                format!("begins a new range at slot {}", at.0)
+                Decision::Split(*at)
             }
             (Command::Move(..), _) => {
                 let Some(order) = group.map().and_then(|map| map.moves().last()) else { return };
-                format!("orders {}: {} from g{} to g{}", order.id, order.range, order.from, order.to)
+                Decision::Ordered(*order)
             }
-            (Command::Expect(order, _), _) => format!("expects {order}"),
-            (Command::Freeze(order, range), _) => format!("freezes {range} for {order}"),
+            (Command::Expect(order, _), _) => Decision::Expected(*order),
+            (Command::Freeze(order, range), _) => Decision::Frozen(*order, *range),
             (Command::Refuse(order) | Command::Install(order, _), Answer::Decided(Verdict::Refused)) => {
                 self.coverage.moves_refused += 1;
-                format!("refuses {order}")
+                Decision::Refused(*order)
             }
             (Command::Install(order, chunk), _) => {
                 self.coverage.chunks += 1;
                 self.coverage.moves_done += u64::from(chunk.next.is_none());
                 self.installed.extend(chunk.next.is_none().then_some(*order));
-                let end = if chunk.next.is_none() { ", and serves the range" } else { "" };
-                format!(
-                    "takes a chunk of {order} (keys: {}, sessions: {}){end}",
-                    chunk.keys.len(),
-                    chunk.sessions.len()
-                )
+                Decision::Took(*order, [chunk.keys.len(), chunk.sessions.len()], chunk.next.is_none())
             }
-            (Command::Record(order, Verdict::Installed), _) => format!("gives the range of {order} to the target"),
-            (Command::Record(order, Verdict::Refused), _) => format!("leaves the range of {order} with the source"),
-            (Command::Release(order, Verdict::Installed), _) => format!("drops the range of {order}"),
-            (Command::Release(order, Verdict::Refused), _) => format!("serves the range of {order} again"),
-            (Command::Finish(order), _) => format!("ends {order}"),
+            (Command::Record(order, verdict), _) => Decision::Recorded(*order, *verdict),
+            (Command::Release(order, verdict), _) => Decision::Released(*order, *verdict),
+            (Command::Finish(order), _) => Decision::Finished(*order),
             (Command::Write(_) | Command::Open | Command::Refuse(_), _) => return,
         };
-        self.note(id, what);
+        self.lines.push(Line::Decided(id, decision));
     }
 }

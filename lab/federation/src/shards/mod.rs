@@ -1,28 +1,26 @@
 //! A seeded simulation of partitioned state.
 //!
-//! Each group is the core's Raft. The network and its faults are those of [`crate::agents`]. Nodes crash, clients retry
+//! Each group is the core's Raft. The network and its faults are those of [`sim`]. Nodes crash, clients retry
 //! with old maps, and an operator splits and moves ranges. The checker tests each [`Invariant`] as the run goes.
 
 mod callers;
 mod check;
-mod live;
 mod scripts;
+mod tell;
 #[cfg(test)]
 mod tests;
 mod world;
 
-use core::fmt;
-
-use quorumscope_core::types::{Digest, NodeId, Span, Time};
+use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::shard::{GroupId, Settings, Slot, Stage};
 
 pub use check::Invariant;
-pub use live::{GroupState, Live, Progress};
 pub(crate) use scripts::small_chunks;
 pub use scripts::{EXAMPLE, heavy, named, witness};
+pub use tell::{Decision, Line};
+pub(crate) use world::{Progress, World};
 
-use crate::agents::counters;
-use crate::agents::script::{Disturbance, Nodes};
+use crate::sim::{self, Disturbance, Nodes, When, World as _, counters};
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,8 +39,8 @@ pub struct Script {
     pub keys: u64,
     /// Each client's group, or `None` for sharded keys; and how many of a million requests are reads.
     pub clients: Vec<(Option<GroupId>, u32)>,
-    /// Each action happens at its time, or earlier when a mover first reaches its stage.
-    pub steps: Vec<(Time, Option<Stage>, Action)>,
+    /// The faults and the operator's commands. One that waits for a stage happens while the mover asks for it.
+    pub steps: Vec<(When<Stage>, Action)>,
 }
 
 impl Script {
@@ -66,37 +64,10 @@ pub enum Action {
     Move(Slot, u16),
 }
 
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Crash(nodes, lasts) => write!(f, "a crash stops {nodes} for {} ms", lasts.0 / 1_000),
-            Self::Disturb(fault) => fault.fmt(f),
-            Self::Split(at) => write!(f, "the operator splits at slot {}", at.0),
-            Self::Move(slot, to) => write!(f, "the operator moves the range with slot {} to g{to}", slot.0),
-        }
-    }
-}
-
 /// The result of a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    /// The first broken invariant, and what happened.
-    pub violation: Option<(Invariant, String)>,
-    /// The time of the violation, or the time at which the groups had settled.
-    pub ended: Time,
-    /// A digest of all that the groups have applied.
-    pub digest: Digest,
-    /// What has happened how often.
-    pub coverage: Coverage,
-    /// For each client, its longest wait for an answer after its first answer.
-    pub waits: Vec<Span>,
-    /// The script's steps, and each entry that changed the map or a move.
-    pub lines: Vec<(Time, String)>,
-}
+pub type Report = sim::Report<Invariant, Coverage, Line>;
 
 counters! {
-    /// Simulated events.
-    events,
     /// Answers to gets and writes that reached their client.
     answers,
     /// Writes that happened.
@@ -126,19 +97,14 @@ counters! {
 /// Runs a script until an invariant breaks or the groups have settled after the last fault.
 #[must_use]
 pub fn run(script: &Script) -> Report {
-    world::World::new(script).run()
+    let mut world = World::new(script);
+    world.run_until(Time(u64::MAX));
+    world.report()
 }
 
 /// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
 #[must_use]
 pub fn shrink(mut script: Script) -> Script {
-    let broken = |script: &Script| run(script).violation.map(|(invariant, _)| invariant);
-    let Some(invariant) = broken(&script) else { return script };
-    for place in (0..script.steps.len()).rev() {
-        let step = script.steps.remove(place);
-        if broken(&script) != Some(invariant) {
-            script.steps.insert(place, step);
-        }
-    }
+    sim::shrink(&mut script, |script| &mut script.steps, |script| run(script).violation);
     script
 }

@@ -5,8 +5,7 @@ use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::shard::{GroupId, Map, Rule, SLOTS, Settings, Slot, Stage};
 
 use super::{Action, Invariant, Script};
-use crate::agents::draw::Dice;
-use crate::agents::script::{Disturbance, Nodes, Traffic};
+use crate::sim::{Dice, Disturbance, Nodes, Traffic, When};
 
 /// The name of the example: a range splits, and the driving node dies while one part moves.
 pub const EXAMPLE: &str = "range-moves";
@@ -31,18 +30,18 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     };
     let (fault, invariant) = match rule {
         // The client hears nothing of the move, and comes back to the source with its old map.
-        Rule::CheckAtApply => ((time(2_000), None, lose(0, 2, 1_500)), Invariant::OneGroup),
+        Rule::CheckAtApply => ((at(2_000), lose(0, 2, 1_500)), Invariant::OneGroup),
         // The target installs the range, and the mover does not hear of it.
-        Rule::ThawAfterRefuse => ((time(4_000), Some(Stage::Install), lose(3, 1, 7_000)), Invariant::OneGroup),
+        Rule::ThawAfterRefuse => ((during(Stage::Install, 4_000), lose(3, 1, 7_000)), Invariant::OneGroup),
         // The source runs a write, and the client does not hear of it.
-        Rule::SessionsTravel => ((time(2_000), None, lose(2, 0, 1_500)), Invariant::AtMostOnce),
+        Rule::SessionsTravel => ((at(2_000), lose(2, 0, 1_500)), Invariant::AtMostOnce),
     };
     let groups = [GroupId::Global, GroupId::Shard(from), GroupId::Shard(to)];
     let script = Script {
         groups: groups.into_iter().zip((1..).map(|node| vec![NodeId(node)])).collect(),
         keys: 1,
         clients: vec![(None, 0)],
-        steps: vec![fault, (time(2_500), None, Action::Move(slot, to))],
+        steps: vec![fault, (at(2_500), Action::Move(slot, to))],
         ..calm(1, 2)
     };
     (script, invariant)
@@ -67,11 +66,11 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
 /// A split and a move in several chunks, with these nodes killed at this stage. n1 drives, n2 leads the source, and n3
 /// leads the target.
 pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
-    let at = Slot(SLOTS / 8);
+    let slot = Slot(SLOTS / 8);
     let steps = vec![
-        (time(3_500), None, Action::Split(at)),
-        (time(4_000), None, Action::Move(at, 2)),
-        (time(6_000), Some(stage), Action::Crash(nodes, Span::from_millis(1_500))),
+        (at(3_500), Action::Split(slot)),
+        (at(4_000), Action::Move(slot, 2)),
+        (during(stage, 6_000), Action::Crash(nodes, Span::from_millis(1_500))),
     ];
     Script { steps, ..small_chunks(seed, 2) }
 }
@@ -108,11 +107,15 @@ pub fn heavy(seed: u64) -> Script {
         };
         let is_fault = matches!(action, Action::Crash(..) | Action::Disturb(_));
         let stage = (is_fault && dice.one_in(3)).then(|| dice.pick(Stage::ALL));
-        script.steps.push((Time(0) + dice.millis(1_000, 11_000), stage, action));
+        script.steps.push((When::new(Time(0) + dice.millis(1_000, 11_000), stage), action));
     }
     script
 }
 
-pub(super) fn time(ms: u64) -> Time {
-    Time(0) + Span::from_millis(ms)
+pub(super) fn at(ms: u64) -> When<Stage> {
+    When::At(Time(ms * 1_000))
+}
+
+fn during(stage: Stage, latest_ms: u64) -> When<Stage> {
+    When::new(Time(latest_ms * 1_000), Some(stage))
 }

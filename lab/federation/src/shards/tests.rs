@@ -2,7 +2,7 @@
 
 use quorumscope_federation::shard::Rule;
 
-use super::scripts::{calm, killed, time};
+use super::scripts::{at, calm, killed};
 use super::*;
 use crate::{golden, sweep};
 
@@ -12,8 +12,12 @@ fn passes(script: &Script, replay: &str) -> Report {
     report
 }
 
-fn line(name: &str, report: &Report) -> String {
-    golden::line(name, report.digest, report.coverage.events, report.ended)
+/// For each client of a run that passes, its longest wait after its first answer.
+fn waits(script: &Script) -> Vec<Span> {
+    let mut world = World::new(script);
+    world.run_until(Time(u64::MAX));
+    assert_eq!(world.sim.violation(), None);
+    world.clients().map(|client| client.longest_wait).collect()
 }
 
 #[test]
@@ -23,11 +27,11 @@ fn each_witness_passes_with_its_rule_and_breaks_its_invariant_without() {
         let ((mut script, invariant), name) = (witness(*rule), rule.name());
         let report = passes(&script, name);
         assert_eq!(report.coverage.moves_done, 1);
-        lines += &line(name, &report);
-        script.settings.off = [*rule].into_iter().collect();
+        lines += &golden::line(name, &report);
+        script.settings.rules = script.settings.rules.without(*rule);
         let report = run(&script);
-        lines += &line(&format!("without-{name}"), &report);
-        let broken = report.violation.map(|(invariant, _)| invariant);
+        lines += &golden::line(&format!("without-{name}"), &report);
+        let broken = report.violation.map(|violation| violation.invariant);
         assert_eq!(broken, Some(invariant), "replay: quorumscope federation run {name} --without {name}");
     }
     golden::check("shards-witnesses", &lines);
@@ -39,7 +43,7 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
     for seed in golden::seeds(30) {
         let report = passes(&heavy(seed), &format!("replay: quorumscope federation run --shards --seed {seed}"));
         coverage.add(&report.coverage);
-        lines += &line(&format!("heavy-{seed}"), &report);
+        lines += &golden::line(&format!("heavy-{seed}"), &report);
     }
     golden::check("shards", &lines);
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
@@ -60,15 +64,15 @@ fn a_move_survives_the_death_of_each_node_and_of_all_at_each_stage() {
 #[test]
 fn local_keys_are_served_while_all_other_nodes_are_down() {
     let outage = Span::from_secs(3);
-    let script = Script { steps: vec![(time(2_000), None, Action::Crash(Nodes::of(&[1, 2]), outage))], ..calm(1, 2) };
-    let [sharded, _, global, local] = passes(&script, "").waits[..] else { panic!("there are four clients") };
+    let script = Script { steps: vec![(at(2_000), Action::Crash(Nodes::of(&[1, 2]), outage))], ..calm(1, 2) };
+    let [sharded, _, global, local] = waits(&script)[..] else { panic!("there are four clients") };
     assert!(sharded > Span::from_secs(2) && global > Span::from_secs(2) && local < Span::from_millis(50));
 }
 
 #[test]
 fn a_target_without_a_quorum_freezes_nothing() {
     let (mut script, _) = witness(Rule::CheckAtApply);
-    script.steps[0].2 = Action::Crash(Nodes::of(&[3]), Span::from_secs(8));
-    let report = passes(&script, "");
-    assert!(report.coverage.moves_refused == 1 && report.waits[0] < Span::from_millis(50), "{report:?}");
+    script.steps[0].1 = Action::Crash(Nodes::of(&[3]), Span::from_secs(8));
+    assert_eq!(passes(&script, "").coverage.moves_refused, 1);
+    assert!(waits(&script)[0] < Span::from_millis(50));
 }

@@ -10,9 +10,10 @@ use quorumscope_federation::node::Event;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::Zone;
 
-use crate::agents::script::{Action, FOREVER, When};
+use crate::agents::script::{Action, When};
 use crate::agents::world::World;
 use crate::agents::{Line, Options, Script, named};
+use crate::sim::{FOREVER, World as _};
 
 /// The cluster has settled by then, and the count begins.
 const COUNT_FROM: Time = Time(8_000_000);

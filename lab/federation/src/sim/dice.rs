@@ -1,0 +1,44 @@
+//! The draws that scripts from seeds share.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span};
+
+use super::{Disturbance, Nodes, Traffic};
+
+pub struct Dice(pub Rng);
+
+impl Dice {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
+        low + self.0.below((high - low + 1).into()) as u32
+    }
+
+    pub fn one_in(&mut self, count: u32) -> bool {
+        self.number(1, count) == 1
+    }
+
+    pub fn millis(&mut self, low: u64, high: u64) -> Span {
+        self.0.span((Span::from_millis(low), Span::from_millis(high)))
+    }
+
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+        choices[self.0.below(N as u64) as usize]
+    }
+
+    /// Shorter than a verdict takes, or long enough for a confirmation.
+    pub fn length(&mut self) -> Span {
+        if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
+    }
+
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+        use Traffic::{Any, Commands, Control, Data, Probes, Views};
+        let all = (2 << nodes) - 1;
+        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
+        // A node that still hears its clients can do the most harm.
+        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
+        let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
+        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
+        let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
+        let both_ways = !self.one_in(3);
+        Disturbance { from: Nodes(from), to: Nodes(to), both_ways, traffic, delay, lasts: self.length() }
+    }
+}

@@ -1,0 +1,147 @@
+//! When does a simulated message arrive?
+
+use core::fmt::{self, Display, Formatter};
+
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::{Sim, World};
+
+/// The length of a fault that never ends.
+pub const FOREVER: Span = Span(u64::MAX);
+/// The home of the clients and of the operator.
+pub const OUTSIDE: NodeId = NodeId(0);
+/// A node's message to itself takes this long, and no fault meets it.
+pub const LOOPBACK: Span = Span(50);
+
+/// A set of the nodes n1 to n63. Bit 0 stands for the clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Nodes(pub u64);
+
+impl Nodes {
+    /// The set of these numbers.
+    #[must_use]
+    pub fn of(numbers: &[u32]) -> Self {
+        Self(numbers.iter().filter_map(|number| 1_u64.checked_shl(*number)).fold(0, |set, bit| set | bit))
+    }
+
+    /// Whether the node is in the set.
+    #[must_use]
+    pub fn contains(self, node: NodeId) -> bool {
+        self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
+    }
+
+    /// The names of its nodes. They stand in braces, unless the format is the alternate one.
+    pub(crate) fn names(self, format: &Formatter<'_>) -> String {
+        let name = |node: NodeId| if node == OUTSIDE { "clients".into() } else { node.to_string() };
+        let names: Vec<String> = (0..64).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
+        if format.alternate() { names.join(" ") } else { format!("{{{}}}", names.join(" ")) }
+    }
+}
+
+/// A class of messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// In a disturbance: every message. Of a message: none of the other classes.
+    Any,
+    /// Probes and their answers.
+    Probes,
+    /// Commands to the cluster group.
+    Commands,
+    /// Reads of the cluster group, and all its answers and hints.
+    Views,
+    /// Questions to the data group, and its answers.
+    Data,
+    /// In a disturbance: probes, commands and views. A host that loses them can still write.
+    Control,
+}
+
+impl Traffic {
+    /// Whether a disturbance of this class meets a message of that class.
+    fn includes(self, message: Self) -> bool {
+        let control = matches!(message, Self::Probes | Self::Commands | Self::Views);
+        self == message || self == Self::Any || self == Self::Control && control
+    }
+}
+
+/// A fault of the network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disturbance {
+    /// The senders.
+    pub from: Nodes,
+    /// The receivers.
+    pub to: Nodes,
+    /// Whether the way back is disturbed too.
+    pub both_ways: bool,
+    /// The disturbed messages.
+    pub traffic: Traffic,
+    /// They take this much longer. With `None` they are lost.
+    pub delay: Option<Span>,
+    /// The length of the fault.
+    pub lasts: Span,
+}
+
+impl Display for Disturbance {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let what = match self.traffic {
+            Traffic::Any => "all messages",
+            Traffic::Probes => "probes",
+            Traffic::Commands => "commands to the cluster group",
+            Traffic::Views => "views and hints",
+            Traffic::Data => "records, loads and their answers",
+            Traffic::Control => "probes, views and commands to the cluster group",
+        };
+        let fate = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", length(delay)));
+        let (first, second) = if self.both_ways { ("between", "and") } else { ("from", "to") };
+        let (from, to) = (self.from.names(f), self.to.names(f));
+        write!(f, "{what} {first} {from} {second} {to} {fate}, for {}", length(self.lasts))
+    }
+}
+
+/// The length of a fault in words.
+pub fn length(span: Span) -> String {
+    if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
+}
+
+pub struct Network {
+    latency: (Span, Span),
+    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    loss_ppm: u32,
+    /// Each disturbance with its end.
+    disturbances: Vec<(Disturbance, Time)>,
+}
+
+impl Network {
+    pub fn new(latency: (Span, Span), loss_ppm: u32) -> Self {
+        Self { latency, loss_ppm, disturbances: Vec::new() }
+    }
+}
+
+impl<W: World> Sim<W> {
+    pub fn disturb(&mut self, fault: Disturbance) {
+        self.network.disturbances.retain(|(_, end)| self.now < *end);
+        self.network.disturbances.push((fault, self.now + fault.lasts));
+        if fault.lasts != FOREVER {
+            self.fault_lasts(Span(fault.lasts.0 + fault.delay.unwrap_or_default().0));
+        }
+    }
+
+    /// Queues the arrival of a message: once, twice, or never.
+    pub fn send(&mut self, from: NodeId, to: NodeId, traffic: Traffic, message: W::Event) {
+        let mut arrival = self.now + self.rng.span(self.network.latency);
+        for (fault, _) in self.network.disturbances.iter().filter(|(_, end)| self.now < *end) {
+            let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
+            if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic) {
+                let Some(delay) = fault.delay else { return };
+                arrival = arrival + delay;
+            }
+        }
+        if self.now < self.calm && self.rng.chance_ppm(self.network.loss_ppm.saturating_mul(2)) {
+            if self.rng.below(2) == 0 {
+                return;
+            }
+            let echo = arrival + self.rng.span((Span(0), Span::from_secs(3)));
+            self.at(echo, message.clone());
+        }
+        self.at(arrival, message);
+    }
+}

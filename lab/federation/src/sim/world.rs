@@ -1,0 +1,217 @@
+//! How does a run advance?
+//!
+//! One queue holds every coming event in the order of true time. Steps come before the other events of their time, so
+//! a step that is added during a run acts like one of the script.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::sim::Queue;
+use quorumscope_core::types::{Digest, Span, Time};
+
+use super::{Judge, Network, Report, Violation};
+
+/// When an action happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When<Stage> {
+    /// At this time.
+    At(Time),
+    /// This long after a move first reaches this stage. If the stage does not come, at the given time.
+    During(Stage, Span, Time),
+}
+
+impl<Stage: Copy> When<Stage> {
+    /// At a time, or earlier when a move reaches a stage.
+    pub fn new(time: Time, stage: Option<Stage>) -> Self {
+        stage.map_or(Self::At(time), |stage| Self::During(stage, Span(0), time))
+    }
+
+    /// The action does not happen after this time.
+    pub fn latest(self) -> Time {
+        let (Self::At(time) | Self::During(_, _, time)) = self;
+        time
+    }
+}
+
+/// A step of a script.
+pub type Step<W> = (When<<W as World>::Stage>, <W as World>::Action);
+
+/// What a simulation adds to its [`Sim`].
+pub trait World: Sized {
+    type Event: Clone;
+    /// It names something that has a deadline.
+    type Process: Copy + Ord;
+    /// A part of a move. A step may wait for it.
+    type Stage: Copy + Eq;
+    type Action: Copy;
+    type Invariant: Clone;
+    type Line;
+
+    fn sim(&self) -> &Sim<Self>;
+    fn sim_mut(&mut self) -> &mut Sim<Self>;
+    fn on_event(&mut self, event: Self::Event);
+    fn on_wake(&mut self, process: Self::Process);
+    fn on_step(&mut self, action: Self::Action);
+
+    /// Runs until this time, the first violation, or the end of the run.
+    fn run_until(&mut self, end: Time) {
+        while let sim = self.sim_mut()
+            && let Some(due) = sim.next(end)
+        {
+            match due {
+                Due::Event(event) => self.on_event(event),
+                Due::Wake(process) if sim.wakes.get(&process) == Some(&sim.now) => {
+                    sim.wakes.remove(&process);
+                    self.on_wake(process);
+                }
+                // An earlier wake-up has replaced this one.
+                Due::Wake(_) => {}
+                Due::Step(place) => {
+                    let Some((_, action)) = sim.steps[place].take() else { continue };
+                    sim.settled = false;
+                    self.on_step(action);
+                }
+            }
+        }
+    }
+}
+
+enum Due<W: World> {
+    Event(W::Event),
+    Wake(W::Process),
+    /// The script's step at this place.
+    Step(usize),
+}
+
+/// The state that every simulation has.
+pub struct Sim<W: World> {
+    pub now: Time,
+    pub rng: Rng,
+    pub network: Network,
+    pub judge: Judge<W::Invariant>,
+    /// The end of the last fault.
+    pub calm: Time,
+    pub settled: bool,
+    /// Whether the run goes on after it has settled.
+    pub endless: bool,
+    /// The number of events so far.
+    pub events: u64,
+    pub lines: Vec<(Time, W::Line)>,
+    /// A step leaves its place when it happens.
+    pub steps: Vec<Option<Step<W>>>,
+    queue: Queue<Due<W>>,
+    /// The earliest wake-up of each process in the queue.
+    wakes: BTreeMap<W::Process, Time>,
+}
+
+impl<W: World> Sim<W> {
+    pub fn new(seed: u64, network: Network, steps: &[Step<W>]) -> Self {
+        let mut sim = Self {
+            now: Time(0),
+            rng: Rng::new(seed, 1),
+            network,
+            judge: Judge(Rc::default()),
+            calm: Time(0),
+            settled: false,
+            endless: false,
+            events: 0,
+            lines: Vec::new(),
+            steps: Vec::new(),
+            queue: Queue::default(),
+            wakes: BTreeMap::new(),
+        };
+        sim.extend(steps);
+        sim
+    }
+
+    /// Takes the steps of a longer script, and queues the new ones.
+    pub fn extend(&mut self, steps: &[Step<W>]) {
+        for (place, step) in steps.iter().enumerate().skip(self.steps.len()) {
+            self.steps.push(Some(*step));
+            self.queue.push_urgent(step.0.latest().max(self.now), Due::Step(place));
+        }
+    }
+
+    /// Sets off each step that waits for this stage, after its delay and a `jitter`. Returns their number.
+    pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> Span) -> u64 {
+        let mut count = 0;
+        for (place, step) in self.steps.iter_mut().enumerate() {
+            if let Some((when, _)) = step
+                && let When::During(awaited, delay, _) = *when
+                && awaited == stage
+            {
+                *when = When::At(self.now + delay + jitter(&mut self.rng));
+                self.queue.push(when.latest(), Due::Step(place));
+                count += 1;
+            }
+        }
+        count
+    }
+
+    pub fn at(&mut self, time: Time, event: W::Event) {
+        self.queue.push(time, Due::Event(event));
+    }
+
+    pub fn after(&mut self, wait: Span, event: W::Event) {
+        self.at(self.now + wait, event);
+    }
+
+    /// Wakes a process that has just started.
+    pub fn wake_now(&mut self, process: W::Process) {
+        self.wakes.insert(process, self.now);
+        self.queue.push(self.now, Due::Wake(process));
+    }
+
+    /// Wakes a process at its deadline, unless it wakes earlier anyway.
+    pub fn wake(&mut self, process: W::Process, deadline: Time) {
+        let time = deadline.max(self.now + Span(1));
+        if self.wakes.get(&process).is_none_or(|wake| time < *wake) {
+            self.wakes.insert(process, time);
+            self.queue.push(time, Due::Wake(process));
+        }
+    }
+
+    pub fn note(&mut self, line: W::Line) {
+        self.lines.push((self.now, line));
+    }
+
+    /// A fault lasts for this long from now.
+    pub fn fault_lasts(&mut self, span: Span) {
+        self.calm = self.calm.max(self.now + span);
+    }
+
+    /// Whether all steps have happened and all faults have ended.
+    pub fn is_calm(&self) -> bool {
+        self.now >= self.calm && self.steps.iter().all(Option::is_none)
+    }
+
+    /// Whether a calm run has settled. It breaks `progress` if something is `unsettled` for longer than its `patience`.
+    pub fn has_settled(&self, unsettled: Option<String>, patience: Span, progress: W::Invariant) -> bool {
+        let Some(what) = unsettled else { return true };
+        self.judge.require(self.now < self.calm + patience, progress, || what);
+        false
+    }
+
+    pub fn violation(&self) -> Option<&Violation<W::Invariant>> {
+        self.judge.0.get()
+    }
+
+    pub fn next_time(&self) -> Option<Time> {
+        self.queue.next_time()
+    }
+
+    pub fn report<C>(self, digest: Digest, coverage: C) -> Report<W::Invariant, C, W::Line> {
+        let (violation, events) = (self.violation().cloned(), self.events);
+        Report { violation, ended: self.now, digest, events, coverage, lines: self.lines, regions: Vec::new() }
+    }
+
+    fn next(&mut self, end: Time) -> Option<Due<W>> {
+        if self.settled && !self.endless || self.violation().is_some() || self.next_time()? > end {
+            return None;
+        }
+        let (time, due) = self.queue.pop()?;
+        (self.now, self.events) = (time, self.events + 1);
+        Some(due)
+    }
+}
