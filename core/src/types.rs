@@ -4,10 +4,14 @@
 //! compile. No `usize` is in anything that is hashed, serialized or drawn.
 //! Read `protocol` next.
 
+mod span;
+
 use core::fmt;
 use core::ops::{Add, Sub};
 
 use serde::{Deserialize, Serialize};
+
+pub use span::{NotASpan, scaled_decimal};
 
 /// Defines a newtype over an unsigned integer with the traits all of them share.
 macro_rules! number {

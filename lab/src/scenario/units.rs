@@ -3,9 +3,9 @@
 //! Durations as `"2s"`, `"150ms"`, `"40us"`; rates as decimals (`0.05` is five in
 //! a hundred). Both are read digit by digit: no float takes part.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{Span, Time, scaled_decimal};
 
-/// Units with their microseconds, longest first.
+/// The units that are written, with their microseconds, longest first.
 const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
 /// Longest duration that is read: a year. Runs end long before it.
@@ -16,16 +16,9 @@ const MAX_SPAN: u64 = 366 * 24 * 3_600 * 1_000_000;
 /// # Errors
 /// One line that says what is wrong with it.
 pub fn read_span(text: &str) -> Result<Span, String> {
-    let digits_end = text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits_end);
-    let unit = unit.trim();
-    let Some((_, micros)) = UNITS.iter().find(|(name, _)| *name == unit) else {
-        return Err(format!("\"{text}\" is not a duration; write it as \"2s\", \"150ms\" or \"40us\""));
-    };
-    match read_scaled(number, *micros) {
-        Some(span) if span <= MAX_SPAN => Ok(Span(span)),
-        Some(_) => Err(format!("\"{text}\" is longer than a year")),
-        None => Err(format!("\"{text}\" is not a duration of whole microseconds")),
+    match text.parse::<Span>() {
+        Ok(span) if span.0 > MAX_SPAN => Err(format!("\"{text}\" is longer than a year")),
+        read => read.map_err(|error| error.to_string()),
     }
 }
 
@@ -51,7 +44,7 @@ pub fn print_instant(at: Time) -> String {
 /// # Errors
 /// One line that says what is wrong with it.
 pub fn read_ppm(text: &str) -> Result<u32, String> {
-    read_scaled(text, 1_000_000)
+    scaled_decimal(text, 1_000_000)
         .and_then(|ppm| u32::try_from(ppm).ok())
         .ok_or_else(|| format!("{text} is not a rate; write it as 0.05, with at most six decimals"))
 }
@@ -62,25 +55,6 @@ pub fn print_ppm(ppm: u32) -> String {
     let decimals = format!("{:06}", ppm % 1_000_000);
     let decimals = decimals.trim_end_matches('0');
     format!("{}.{}", ppm / 1_000_000, if decimals.is_empty() { "0" } else { decimals })
-}
-
-/// Reads a decimal times `scale`, where the result is whole; `scale` is a power of ten.
-fn read_scaled(text: &str, scale: u64) -> Option<u64> {
-    let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    let number = |digits: &str| match digits {
-        "" => Some(0),
-        digits if digits.bytes().all(|digit| digit.is_ascii_digit()) => digits.parse::<u64>().ok(),
-        _ => None,
-    };
-    if whole.is_empty() {
-        return None;
-    }
-    let decimals = decimals.trim_end_matches('0');
-    let divisor = 10u64.checked_pow(u32::try_from(decimals.len()).ok()?)?;
-    if divisor > scale {
-        return None;
-    }
-    number(whole)?.checked_mul(scale)?.checked_add(number(decimals)?.checked_mul(scale / divisor)?)
 }
 
 #[cfg(test)]
@@ -100,11 +74,12 @@ mod tests {
         assert_eq!(read_span("150ms"), Ok(Span(150_000)));
         assert_eq!(read_span("40us"), Ok(Span(40)));
         assert_eq!(read_span("0s"), Ok(Span(0)));
+        assert_eq!(read_span("0.25h"), read_span("15m"));
     }
 
     #[test]
     fn what_is_no_duration_is_refused_in_words() {
-        for text in ["", "s", "2", "2 hours", "-1s", "1.2.3s", "1.5us", "99999999999999999999s", "1e3s", "é"] {
+        for text in ["", "s", "2", "2 hours", "-1s", "1.2.3s", "1.5us", "99999999999999999999s", "1e3s", "é", "367d"] {
             assert!(read_span(text).is_err(), "{text}");
         }
     }

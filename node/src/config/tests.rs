@@ -105,7 +105,8 @@ fn a_signer_is_limited_to_its_operations_and_prefixes() {
 #[test]
 fn a_duration_needs_a_unit_and_cannot_overflow() {
     assert_eq!(parse_duration("24h"), Ok(Duration::from_secs(86_400)));
-    for wrong in ["", "5", "ms", "-1s", "1.5s", "1 s", "5é", "18446744073709551615d", "99999999999999999999s"] {
+    assert_eq!(parse_duration("1.5s"), parse_duration("1500 ms"));
+    for wrong in ["", "5", "ms", "-1s", "1.5us", "3651d", "5é", "18446744073709551615d", "99999999999999999999s"] {
         assert!(parse_duration(wrong).is_err(), "{wrong}");
     }
 }

@@ -5,29 +5,18 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorumscope_core::protocols::raft::Profile;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, Span};
 use serde::de::{Deserialize, Deserializer, Error};
 
 /// Ten years: sums of times cannot overflow below this.
 const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
 
-/// Reads a whole number and a unit: `us`, `ms`, `s`, `m`, `h` or `d`.
+/// Reads a duration as [`Span`] does.
 ///
 /// # Errors
 /// The text has another form, or means more than ten years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("\"{text}\" is not a duration; write a whole number and us, ms, s, m, h or d, as in 150ms");
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?);
-    let unit_us: u64 = match unit {
-        "us" => 1,
-        "ms" => 1_000,
-        "s" => 1_000_000,
-        "m" => 60_000_000,
-        "h" => 3_600_000_000,
-        "d" => 86_400_000_000,
-        _ => return Err(wrong()),
-    };
-    let duration = Duration::from_micros(number.parse::<u64>().map_err(|_| wrong())?.saturating_mul(unit_us));
+    let duration = Duration::from_micros(text.parse::<Span>().map_err(|error| error.to_string())?.0);
     if duration > LONGEST {
         return Err(format!("{text} is too long; write at most 3650d"));
     }

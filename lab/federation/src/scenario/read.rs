@@ -177,11 +177,9 @@ pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> 
 }
 
 pub(super) fn time(word: &Word) -> Read<Time> {
-    let text = word.get_ref();
-    let count = |unit| text.strip_suffix(unit)?.parse::<u32>().ok().map(u64::from);
-    let span = count("ms").map(Span::from_millis).or_else(|| count("s").map(Span::from_secs));
+    let span = word.get_ref().trim_start_matches('+').parse::<Span>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
     let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
-    time.ok_or_else(|| wrong(word, "write a time from \"1ms\" to \"600s\", as a whole number of ms or s"))
+    time.ok_or_else(|| wrong(word, "write a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
 
 fn when(step: &file::Step) -> Read<When> {

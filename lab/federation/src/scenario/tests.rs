@@ -147,7 +147,7 @@ fn each_error_names_its_position_and_what_to_write() {
         ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` brings its own cluster"),
         ("without = ['all']", "line 1, column 12: no rule has this name"),
         ("regions = [['z1'], ['z1']]", "line 1, column 20: a region needs"),
-        ("[[step]]\nat = '1.5s'\nheal = true", "line 2, column 6: write a time"),
+        ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: write a time"),
         ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: name a node from n1 to n9"),
         ("[[step]]\nat = '1s'\ncut = 'r1'", "line 3, column 7: there is no such region"),
         ("[[step]]\nat = '1s'\npause = 'n1'", "line 3, column 9: a pause needs a length"),

@@ -1,0 +1,35 @@
+//! How is a span written? The parser reads digit by digit, so no float takes part.
+
+use super::Span;
+
+/// Each unit with its microseconds.
+const UNITS: [(&str, u64); 6] =
+    [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000), ("d", 86_400_000_000)];
+
+impl core::str::FromStr for Span {
+    type Err = NotASpan;
+
+    /// Reads a decimal and a unit, as `40us`, `150ms`, `1.5s`, `30m`, `24h` or `90d`. The caller bounds the result.
+    fn from_str(text: &str) -> Result<Self, NotASpan> {
+        let (number, unit) = text.split_at(text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count());
+        let unit = UNITS.iter().find(|(name, _)| *name == unit.trim());
+        unit.and_then(|(_, micros)| scaled_decimal(number, *micros)).map(Self).ok_or_else(|| NotASpan(text.into()))
+    }
+}
+
+/// A text that does not name a span of whole microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("\"{0}\" is not a duration; write whole microseconds in us, ms, s, m, h or d, as \"150ms\" or \"1.5s\"")]
+pub struct NotASpan(pub String);
+
+/// A decimal such as `1.5`, times `scale`. Returns `None` unless the product is whole and fits.
+#[must_use]
+pub fn scaled_decimal(text: &str, scale: u64) -> Option<u64> {
+    let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
+    let decimals = decimals.trim_end_matches('0');
+    let append = |number: u64, digit: char| number.checked_mul(10)?.checked_add(digit.to_digit(10)?.into());
+    let scaled = |digits: &str| digits.chars().try_fold(0, append)?.checked_mul(scale);
+    let divisor = 10_u64.checked_pow(decimals.len().try_into().ok()?)?;
+    let fraction = scaled(decimals).filter(|fraction| !whole.is_empty() && fraction.is_multiple_of(divisor))?;
+    scaled(whole)?.checked_add(fraction / divisor)
+}
