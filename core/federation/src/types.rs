@@ -124,9 +124,9 @@ impl Seq {
     }
 }
 
-/// The time in which a host keeps its memory. A restart ends it, and so does a confirmed suspicion.
+/// Names one process of a host, which keeps its memory. A restart ends the process, and so does a confirmed suspicion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Life {
+pub struct ProcessId {
     /// The start of the process, as the node's store counts it.
     pub start: Incarnation,
     /// How often this process was declared dead.

@@ -11,7 +11,7 @@ use super::{
 use crate::agent::MAX_NAME_BYTES;
 use crate::join::Departure;
 use crate::rules::Rule;
-use crate::types::{AgentId, Kind, Life};
+use crate::types::{AgentId, Kind, ProcessId};
 
 /// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
 const MAX_REPLICAS: u8 = 9;
@@ -27,7 +27,7 @@ impl ClusterGroup {
                 self.decisions.extend((!known).then_some(Decision::Joined(application.applicant.node)));
                 self.review(application.applicant.node);
             }
-            Command::Up(node, life) => self.on_up(node, life)?,
+            Command::Up(node, process) => self.on_up(node, process)?,
             Command::Refute(node, suspicion) => {
                 self.trust(node)?;
                 require(self.suspicion(node) == Some(suspicion))?;
@@ -68,10 +68,10 @@ impl ClusterGroup {
             Command::Promote(node) => self.on_promote(node)?,
             Command::Demote(node) => self.on_demote(node)?,
             Command::Aligned(node, index, group) => self.on_aligned(node, index, group)?,
-            Command::Resign(node, life) => {
+            Command::Resign(node, process) => {
                 self.trust(node)?;
                 let member = self.state.members.get(&node);
-                require(member.is_some_and(|member| member.life == life && member.health != Health::Down))?;
+                require(member.is_some_and(|member| member.process == process && member.health != Health::Down))?;
                 self.become_health(node, Health::Down, Decision::Resigned(node));
                 self.drop_copies(node, false);
             }
@@ -92,18 +92,18 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// A later life proves that the earlier one is over, so its agents need not wait for a lease to end.
-    fn on_up(&mut self, node: NodeId, life: Life) -> Result<(), Refusal> {
+    /// A later process proves that the earlier one is over, so its agents need not wait for a lease to end.
+    fn on_up(&mut self, node: NodeId, process: ProcessId) -> Result<(), Refusal> {
         self.trust(node)?;
-        let disk = self.state.members.get(&node).map_or(life.disk, |member| member.life.disk);
-        if disk != life.disk && self.rules.on(Rule::SameDisk) {
+        let disk = self.state.members.get(&node).map_or(process.disk, |member| member.process.disk);
+        if disk != process.disk && self.rules.on(Rule::SameDisk) {
             return Err(Refusal::OtherDisk(node));
         }
-        if let Some(member) = self.state.members.get(&node).filter(|member| member.life >= life) {
-            return require(member.life == life);
+        if let Some(member) = self.state.members.get(&node).filter(|member| member.process >= process) {
+            return require(member.process == process);
         }
-        self.state.members.insert(node, Member { life, ..Member::default() });
-        self.become_health(node, Health::Up, Decision::Up(node, life));
+        self.state.members.insert(node, Member { process, ..Member::default() });
+        self.become_health(node, Health::Up, Decision::Up(node, process));
         // A gateway's restart does not end the leases of its region's hosts.
         if !self.state.is_global() || !self.rules.on(Rule::RegionOutlivesGateway) {
             self.drop_copies(node, !self.rules.on(Rule::RestartNewEpoch));

@@ -8,15 +8,15 @@ use crate::detector::Verdict;
 use crate::join::{Application, Departure, JoinRefusal};
 use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Life, Resources, Version};
+use crate::types::{AgentId, Epoch, ProcessId, Resources, Version};
 
 /// A command. It names the state that it is about, so a late or repeated one does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A node asks to become a member.
     Join(Box<Application>),
-    /// A node begins a life, with empty memory.
-    Up(NodeId, Life),
+    /// A node starts a process, with empty memory.
+    Up(NodeId, ProcessId),
     /// A node contradicts the suspicion at this index.
     Refute(NodeId, LogIndex),
     /// A node has done a step of a move.
@@ -46,8 +46,8 @@ pub enum Command {
     End(AgentId),
     /// An operator takes a node out for good. Its agents move away first, and it serves those that no node fits.
     Leave(NodeId),
-    /// A node has ended this life and dropped its copies, because it cannot reach the data group.
-    Resign(NodeId, Life),
+    /// A node has ended this process and dropped its copies, because it cannot reach the data group.
+    Resign(NodeId, ProcessId),
     /// A voter has done a chore.
     Done(NodeId, Chore),
     /// A voter's program knows this version of the scheduler. It must not be replaced by an older program afterwards.
@@ -179,8 +179,8 @@ pub enum AbortCause {
 pub enum Decision {
     /// A node became a member.
     Joined(NodeId),
-    /// A node began a life.
-    Up(NodeId, Life),
+    /// A node started a process.
+    Up(NodeId, ProcessId),
     /// A node became suspect.
     Suspected(Verdict),
     /// A node was shut out.
@@ -233,8 +233,8 @@ pub enum Decision {
 /// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// The node's latest life.
-    pub life: Life,
+    /// The node's latest process.
+    pub process: ProcessId,
     /// Its health.
     pub health: Health,
     /// The entry that last declared it up.

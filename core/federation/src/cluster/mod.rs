@@ -36,7 +36,7 @@ use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
 use crate::scheduler::{Board, Score};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Kind, Life, Resources, Version, Zone, decode, digest, encode};
+use crate::types::{AgentId, Epoch, Kind, ProcessId, Resources, Version, Zone, decode, digest, encode};
 
 /// The most agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
@@ -79,8 +79,8 @@ pub enum Health {
 /// A member that has been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Its latest life.
-    pub life: Life,
+    /// Its latest process.
+    pub process: ProcessId,
     /// Its health.
     pub health: Health,
     /// The entry that last declared it up.
@@ -310,7 +310,7 @@ impl Cluster {
         let admission = admitted.get(&node)?;
         let does_chores = admission.applicant.profile.kind == Kind::Voter && !admission.quarantined;
         Some(View {
-            life: member.life,
+            process: member.process,
             health: member.health,
             since: member.since,
             changed: member.changed,

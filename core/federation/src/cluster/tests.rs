@@ -23,7 +23,7 @@ fn group(room: u32) -> ClusterGroup {
     };
     let genesis = Genesis { nonce: 1, founders: [1, 2, 3].map(founder).into(), topology: None };
     let mut group = ClusterGroup::new(&genesis, Rules::default());
-    (1..=3).for_each(|node| run(&mut group, Command::Up(NodeId(node), Life::default())).unwrap());
+    (1..=3).for_each(|node| run(&mut group, Command::Up(NodeId(node), ProcessId::default())).unwrap());
     group
 }
 
@@ -79,10 +79,10 @@ fn a_node_in_quarantine_can_neither_refute_nor_restart_nor_report() {
     for command in [Command::Spawn(vec![spec("a")]), migrate(1, 2), Command::Quarantine(node)] {
         run(&mut group, command).unwrap();
     }
-    let (suspicion, life) = (group.state.index, Life { deaths: 1, ..Life::default() });
+    let (suspicion, process) = (group.state.index, ProcessId { deaths: 1, ..ProcessId::default() });
     for command in [
         Command::Refute(node, suspicion),
-        Command::Up(node, life),
+        Command::Up(node, process),
         Command::Report(node, FIRST, Fact::Quiesced(Epoch(1))),
     ] {
         assert_eq!(run(&mut group, command), Err(Refusal::Quarantined(node)));
@@ -134,7 +134,10 @@ fn a_node_leaves_after_its_agents_and_cannot_come_back_and_a_voter_must_lose_its
         run(&mut group, Command::Report(NodeId(reporter), FIRST, fact)).unwrap();
     }
     assert_eq!(group.state.agents[&FIRST].holder(), Some(NodeId(2)));
-    assert_eq!(run(&mut group, Command::Up(node, Life { deaths: 1, ..Life::default() })), Err(Refusal::Left(node)));
+    assert_eq!(
+        run(&mut group, Command::Up(node, ProcessId { deaths: 1, ..ProcessId::default() })),
+        Err(Refusal::Left(node))
+    );
     assert_eq!(run(&mut group, Command::Leave(node)), Ok(()));
 }
 
@@ -153,9 +156,9 @@ fn moves_by_choice_wait_for_all_voters_a_steady_node_a_rested_agent_and_the_move
         let _ = group.execute(group.state.index.next(), time, command);
         group.state.moving.iter().map(|agent| agent.0).collect::<Vec<_>>()
     };
-    let up = |deaths| Some(Command::Up(home, Life { deaths, ..Life::default() }));
+    let up = |deaths| Some(Command::Up(home, ProcessId { deaths, ..ProcessId::default() }));
     let homely = |name| Spec { data: vec![home], ..spec(name) };
-    moving(minutes(0), Some(Command::Resign(home, Life::default())));
+    moving(minutes(0), Some(Command::Resign(home, ProcessId::default())));
     moving(minutes(0), Some(Command::Spawn(["a", "b", "c"].map(homely).into())));
     // The operator puts the first agent on n2.
     moving(minutes(0), Some(migrate(1, 2)));

@@ -36,7 +36,7 @@ use crate::detector::{Detector, Verdict};
 use crate::join::Application;
 use crate::rules::{Rule, Rules};
 use crate::topology::{Rumours, Timing, Topology};
-use crate::types::{AgentId, Life, Version, decode};
+use crate::types::{AgentId, ProcessId, Version, decode};
 use copy::{AgentCopy, Context, reply};
 use deliver::Deliveries;
 use gateway::Gateway;
@@ -83,7 +83,7 @@ pub struct Node {
     config: Config,
     /// The latest version of the scheduler that its program knows. Only a simulation runs older programs.
     pub program: Version,
-    life: Life,
+    process: ProcessId,
     standing: Standing,
     lease_end: Mono,
     /// Whether the lease held at the last tick or renewal. It counts only without the rule `clock-per-read`.
@@ -113,7 +113,7 @@ impl Node {
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
             program: Version::LATEST,
-            life: Life { start, deaths: 0, disk: 0 },
+            process: ProcessId { start, deaths: 0, disk: 0 },
             standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
             lease_end: now,
             was_leased: false,
@@ -136,10 +136,10 @@ impl Node {
         }
     }
 
-    /// Its present life.
+    /// Its present process.
     #[must_use]
-    pub fn life(&self) -> Life {
-        self.life
+    pub fn process(&self) -> ProcessId {
+        self.process
     }
 
     /// The agents of which it has a copy in memory.
@@ -274,7 +274,7 @@ impl Node {
                 self.link.command(now, topic, &Command::Join(application.clone()), out)
             }
             (Standing::Joining | Standing::Starting, _) => {
-                self.link.command(now, topic, &Command::Up(self.config.id, self.life), out)
+                self.link.command(now, topic, &Command::Up(self.config.id, self.process), out)
             }
             (Standing::Started, _) => self.link.read(now, topic, &self.config.id, out),
             (Standing::Stranded | Standing::Refused, _) => {}
@@ -300,11 +300,11 @@ impl Node {
         if view.left {
             out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
             self.detector.watch(now, &[], &[]);
-            return self.become_new_life(now, Standing::Refused);
+            return self.become_new_process(now, Standing::Refused);
         }
-        if view.life != self.life || view.health == Health::Down {
+        if view.process != self.process || view.health == Health::Down {
             out.push(Effect::Note(Event::FoundDead));
-            return self.become_new_life(now, Standing::Starting);
+            return self.become_new_process(now, Standing::Starting);
         }
         match view.health {
             // The answer may be old. The leader can rely only on the read coming after its sending.
@@ -337,10 +337,10 @@ impl Node {
     }
 
     /// The node is down. Its reservations are gone, so it starts empty.
-    fn become_new_life(&mut self, now: Mono, standing: Standing) {
+    fn become_new_process(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
-        self.life.deaths = self.life.deaths.saturating_add(1);
+        self.process.deaths = self.process.deaths.saturating_add(1);
         (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }
 

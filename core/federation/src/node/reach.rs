@@ -3,7 +3,7 @@
 //! A voter tells it the cluster group's [`Chore`]s. And a host that gets no answer from it gives up its agents.
 //!
 //! A host cannot tell its own cut from an outage of the group, so it asks the cluster group's voters to try. If one of
-//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next life
+//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next process
 //! when the data group answers again.
 
 use std::collections::BTreeSet;
@@ -60,9 +60,9 @@ impl Node {
             .others_answered
             .map_or(!rules.on(Rule::AskBeforeResign), |since| now >= since + timing.lease)
         {
-            let resign = cluster::Command::Resign(self.config.id, self.life);
+            let resign = cluster::Command::Resign(self.config.id, self.process);
             out.push(Effect::Note(Event::Stranded));
-            self.become_new_life(now, Standing::Stranded);
+            self.become_new_process(now, Standing::Stranded);
             self.link.command(now, Topic::Resign, &resign, out);
             self.try_data(now, out);
         } else if now >= self.reach.next_try {

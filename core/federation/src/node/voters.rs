@@ -64,7 +64,7 @@ impl Node {
     /// Names the disk of a new process. Each formatting must draw another number.
     #[must_use]
     pub fn on_disk(mut self, disk: u32) -> Self {
-        self.life.disk = disk;
+        self.process.disk = disk;
         self
     }
 

@@ -14,7 +14,7 @@ use quorumscope_federation::agent::{Answer, Fault, Runtime, State};
 use quorumscope_federation::cluster::{Agent, Cluster, ClusterGroup, Decision, Health, Role};
 use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
 use quorumscope_federation::node::{Group, Node, Reply, Request};
-use quorumscope_federation::types::{AgentId, Epoch, Life, Resources, Seq, decode, digest, sender};
+use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
 
 use super::effects::Mailboxes;
 use super::restraint::Restraint;
@@ -142,7 +142,7 @@ pub struct Checker {
     pub judge: Judge<Invariant>,
     /// For each group, the digest after each entry.
     digests: [Vec<Digest>; 2],
-    owners: BTreeMap<(AgentId, Epoch), (NodeId, Life)>,
+    owners: BTreeMap<(AgentId, Epoch), (NodeId, ProcessId)>,
     models: BTreeMap<AgentId, Model>,
     banned: BTreeSet<NodeId>,
     restraint: Restraint,
@@ -213,7 +213,11 @@ impl Checker {
             });
             if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
                 // A region outlives the processes of its gateway.
-                self.owns((*node, if cluster.is_global() { Life::default() } else { member.life }), *id, agent.epoch);
+                self.owns(
+                    (*node, if cluster.is_global() { ProcessId::default() } else { member.process }),
+                    *id,
+                    agent.epoch,
+                );
             }
             self.check_placement(cluster, &free, (*id, agent), earlier);
         }
@@ -222,7 +226,7 @@ impl Checker {
     }
 
     /// A log has given an epoch to a process.
-    pub fn owns(&mut self, owner: (NodeId, Life), agent: AgentId, epoch: Epoch) {
+    pub fn owns(&mut self, owner: (NodeId, ProcessId), agent: AgentId, epoch: Epoch) {
         let first = *self.owners.entry((agent, epoch)).or_insert(owner);
         self.require(first == owner, Invariant::OneOwner, || {
             format!("{epoch} of {agent} passed to a new process of {}", owner.0)
@@ -306,7 +310,7 @@ impl Checker {
                 .cluster
                 .members
                 .get(&id)
-                .is_some_and(|member| member.life == node.life() && member.health != Health::Down);
+                .is_some_and(|member| member.process == node.process() && member.health != Health::Down);
             let reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy(id).is_some());
             self.require(reserved || !counts, Invariant::Capacity, || {
                 format!("{id} has a copy of {agent} without a reservation")
@@ -321,7 +325,7 @@ impl Checker {
     }
 
     /// A reply leaves a host.
-    pub fn replied(&mut self, host: (NodeId, Life), asked: (ClientId, RequestNumber), reply: &Reply) {
+    pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
         let (Reply::Answered { answer, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
         else {
             return;

@@ -6,7 +6,7 @@
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::node::{Global, Message, Node, Reply};
-use quorumscope_federation::types::{AgentId, Life, digest};
+use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
 use super::world::{Due, PATIENCE, REVIEW, World};
@@ -24,8 +24,8 @@ pub struct Border {
     pub global: Option<Global>,
     /// In the global world: the nodes of all regions, sorted.
     pub hosts: Vec<NodeId>,
-    /// The packets for the other level: the sender with its life, and the receiver.
-    pub leaving: Vec<((NodeId, Life), NodeId, Packet)>,
+    /// The packets for the other level: the sender with its process, and the receiver.
+    pub leaving: Vec<((NodeId, ProcessId), NodeId, Packet)>,
 }
 
 fn abroad(level: u32, node: NodeId) -> NodeId {
@@ -66,8 +66,8 @@ impl World {
     }
 
     pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
-        let life = self.machine(from).and_then(|machine| machine.node.as_ref()).map(Node::life);
-        self.border.leaving.push(((from, life.unwrap_or_default()), to, packet));
+        let process = self.machine(from).and_then(|machine| machine.node.as_ref()).map(Node::process);
+        self.border.leaving.push(((from, process.unwrap_or_default()), to, packet));
     }
 }
 
@@ -124,13 +124,13 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
     if checker.cluster.index > applied {
         for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
             if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
-                global.checker.borrow_mut().owns((abroad(number, *host), member.life), *id, agent.epoch);
+                global.checker.borrow_mut().owns((abroad(number, *host), member.process), *id, agent.epoch);
             }
         }
     }
-    for ((from, life), to, packet) in region.border.leaving.drain(..) {
+    for ((from, process), to, packet) in region.border.leaving.drain(..) {
         if let Packet::Reply(client, asked, reply) = &packet {
-            global.checker.borrow_mut().replied((abroad(number, from), life), (*client, *asked), reply);
+            global.checker.borrow_mut().replied((abroad(number, from), process), (*client, *asked), reply);
         }
         global.send(abroad(number, from), NodeId(to.0 % ABROAD), rename(packet, number));
     }

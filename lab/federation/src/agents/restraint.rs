@@ -17,7 +17,8 @@ impl Restraint {
     pub fn applied(&mut self, before: &Cluster, after: &Cluster) -> Option<String> {
         let now = after.log_time;
         for (node, member) in &after.members {
-            if !before.is_up(*node) || before.members.get(node).is_some_and(|earlier| earlier.life != member.life) {
+            if !before.is_up(*node) || before.members.get(node).is_some_and(|earlier| earlier.process != member.process)
+            {
                 self.came_up.insert(*node, now);
             }
         }

@@ -236,7 +236,7 @@ impl World {
             None => machine.on_wake(now, &mut self.outbox),
         }
         let (Some(node), Some(deadline)) = (&machine.node, machine.deadline()) else { return };
-        let life = node.life();
+        let process = node.process();
         self.checker.borrow_mut().stepped(id, node);
         self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
 
@@ -251,7 +251,7 @@ impl World {
         }
         for effect in outbox.effects.drain(..) {
             if let Effect::Reply(client, number, reply) = &effect {
-                self.checker.borrow_mut().replied((id, life), (*client, *number), reply);
+                self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
             }
             self.carry_out(id, effect);
         }
@@ -334,14 +334,14 @@ impl World {
         let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
-            let life = machine.node.as_ref().map(Node::life);
+            let process = machine.node.as_ref().map(Node::process);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
             let left = cluster.roster.departure(id) == Some(Departure::Left);
             if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
                 if member.health != Health::Down {
                     return Some(format!("{id} is gone, and the log does not say so"));
                 }
-            } else if member.health != Health::Up || life != Some(member.life) {
+            } else if member.health != Health::Up || process != Some(member.process) {
                 return Some(format!("{id} runs, and the log does not say so"));
             }
         }

@@ -9,7 +9,7 @@ use quorumscope_federation::cluster::{Agent, ClusterGroup, Command, Spec};
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::scheduler::Demand;
-use quorumscope_federation::types::{Kind, Life, Profile, Zone};
+use quorumscope_federation::types::{Kind, ProcessId, Profile, Zone};
 
 use crate::agents::named::{agent, room};
 
@@ -30,7 +30,7 @@ impl Load {
         };
         let genesis = Genesis { nonce: 0, founders: (1..=nodes).map(founder).collect(), topology: None };
         let (mut group, mut rng) = (ClusterGroup::new(&genesis, Rules::default()), Rng::new(0, 4));
-        (1..=nodes).for_each(|node| apply(&mut group, Some(Command::Up(NodeId(node), Life::default()))));
+        (1..=nodes).for_each(|node| apply(&mut group, Some(Command::Up(NodeId(node), ProcessId::default()))));
         let mut below = |bound: u32| rng.below(bound.into()) as u32;
         let spec = |number| Spec {
             need: room(1 + below(3)),
