@@ -29,3 +29,7 @@ pub mod shard;
 mod tell;
 pub mod topology;
 pub mod types;
+
+#[cfg(test)]
+#[path = "../../../tests/sweep.rs"]
+mod sweep;

@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_reader_gets_the_latest_state_in_bounded_chunks_while_keys_are_set_and_deleted() {
         let (mut restarts, mut behind, mut partial) = (0, 0, 0);
-        for seed in 0..100 {
+        for seed in crate::sweep::seeds(0..100) {
             let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), Stored::default(), Memory::default());
             let write = |stored: &mut Stored, rng: &mut Rng| {
                 let value = (rng.below(4) > 0).then(|| Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize]));
@@ -160,6 +160,8 @@ mod tests {
             });
             assert!(is_whole && (memory.seq, &memory.state) == (stored.seq, &stored.state), "seed {seed}");
         }
-        assert!(restarts > 10 && behind > 10 && partial > 100, "{restarts} {behind} {partial}");
+        if crate::sweep::is_whole() {
+            assert!(restarts > 10 && behind > 10 && partial > 100, "{restarts} {behind} {partial}");
+        }
     }
 }

@@ -3,8 +3,8 @@
 //! A voter tells it the cluster group's [`Chore`]s. And a host that gets no answer from it gives up its agents.
 //!
 //! A host cannot tell its own cut from an outage of the group, so it asks the cluster group's voters to try. If one of
-//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next process
-//! when the data group answers again.
+//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next
+//! process when the data group answers again.
 
 use std::collections::BTreeSet;
 
