@@ -3,6 +3,7 @@
 use quorumscope_core::rng::Rng;
 
 use super::*;
+use crate::sweep;
 
 fn room(amount: u32) -> Resources {
     Resources { cpu_milli: amount, memory_mib: amount }
@@ -63,7 +64,7 @@ fn the_index_chooses_the_node_that_the_explanation_ranks_first() {
     let mut rng = Rng::new(1, 0);
     let mut draw = |bound: u32| rng.below(bound.into()) as u32;
     let (kinds, mut placed, mut pending) = ([Kind::Voter, Kind::Observer, Kind::Edge], 0, 0);
-    for _ in 0..crate::sweep::cases(200) {
+    for _ in 0..sweep::cases(200) {
         let mut nodes = [node(0, 0); 12];
         for node in &mut nodes {
             let profile = Profile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: room(40 * draw(4)) };
@@ -95,5 +96,5 @@ fn the_index_chooses_the_node_that_the_explanation_ranks_first() {
             };
         }
     }
-    assert!(placed > 1_000 && pending > 100, "{placed} placed, {pending} pending");
+    assert!(!sweep::is_whole() || placed > 1_000 && pending > 100, "{placed} placed, {pending} pending");
 }

@@ -6,17 +6,15 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quorumscope_core::types::{Incarnation, LogIndex, RequestNumber};
+use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_federation::agent::{Change, Fault, effect_bytes};
 use quorumscope_federation::cluster::Cluster;
 use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Mail, Operation, Posted, Record};
-use quorumscope_federation::node::{Ask, Group};
+use quorumscope_federation::node::Group;
 use quorumscope_federation::types::{AgentId, Epoch, encode};
 
-use super::machine::Packet;
 use super::world::{REVIEW, World};
 use super::{Coverage, Invariant};
-use crate::sim::OUTSIDE;
 
 /// The program that sends effects.
 pub(super) const RELAY: &str = "relay";
@@ -191,7 +189,6 @@ impl World {
         checker.judge.check(read);
         let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device.0);
         let bytes = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
-        let ask = Ask { group: Group::Data, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
-        self.send(OUTSIDE, self.leader(Group::Data).unwrap_or(voter), Packet::Ask(ask));
+        self.propose(self.leader(Group::Data).unwrap_or(voter), Group::Data, bytes);
     }
 }

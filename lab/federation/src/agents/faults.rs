@@ -1,5 +1,6 @@
 //! How does the world carry out a script's steps?
 
+use bytes::Bytes;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, Span, Wall};
 use quorumscope_federation::cluster::{Command, Spec};
@@ -152,15 +153,14 @@ impl World {
     /// The operator knows the latest leader, and asks once.
     fn operate(&mut self, command: &Command) {
         if let Some(leader) = self.leader(Group::Cluster) {
-            let ask = Ask {
-                group: Group::Cluster,
-                start: Incarnation(1),
-                number: RequestNumber(1),
-                read: false,
-                bytes: encode(command),
-            };
-            self.send(OUTSIDE, leader, Packet::Ask(ask));
+            self.propose(leader, Group::Cluster, encode(command));
         }
+    }
+
+    /// Sends a command from outside the cluster to a voter.
+    pub fn propose(&mut self, voter: NodeId, group: Group, bytes: Bytes) {
+        let ask = Ask { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
+        self.send(OUTSIDE, voter, Packet::Ask(ask));
     }
 
     /// A majority of the founders with empty disks would found a second federation. The operator must not format the

@@ -1,6 +1,6 @@
 //! Faults of nodes, clocks and disks.
 //!
-//! Crashes, pauses, timers that fire early, clocks that drift, and slow or lost disks. `disk` decides which writes
+//! Crashes, pauses, timers that fire early, clocks that drift, and slow or lost disks. `Disk` decides which writes
 //! survive a crash, and `world` restarts the node.
 
 use std::hash::Hash;
