@@ -3,7 +3,8 @@
 //! One process has a [`Node`] and, on a voter, the replicas of a [`Host`].
 
 use quorumscope_core::executor::Output;
-use quorumscope_core::protocol::{Input, Protocol};
+use quorumscope_core::protocol::Input;
+use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::sim::Clock;
 use quorumscope_core::types::{ClientId, Incarnation, Mono, NodeId, RequestNumber, Span, Term, Time};
 use quorumscope_federation::cluster::ClusterGroup;
@@ -137,7 +138,7 @@ impl Machine {
     }
 
     fn step(&mut self, time: Time, group: Group, input: Input<RaftMessage>, out: &mut Outbox) {
-        let (Some(committed), false) = (self.host.raft(group).map(Protocol::commit_index), self.refused) else {
+        let (Some(committed), false) = (self.host.raft(group).map(Raft::commit_index), self.refused) else {
             return;
         };
         let (outputs, broken) = self.host.step(time, group, input);
