@@ -4,7 +4,7 @@
 //! and jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
 //!
 //! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
-//! [`run`] runs a script to its end, and [`Live`] runs it in slices.
+//! [`run`] runs a script to its end, and a [`Player`](crate::scenario::Player) runs it in slices.
 
 mod check;
 mod clients;

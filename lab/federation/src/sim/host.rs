@@ -25,7 +25,7 @@ trait AnyMachine: Machine + Any {}
 
 impl<M: Machine + Any> AnyMachine for M {}
 
-/// A state machine that shows each applied entry to a checker. It hides its type, so that all groups share one executor.
+/// A state machine that shows each applied entry to a checker. It hides its type, so all groups share one executor.
 pub struct Observed(Box<dyn AnyMachine>, Box<Watch>);
 
 impl Observed {

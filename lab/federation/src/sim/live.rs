@@ -38,7 +38,7 @@ impl<W: World> Live<W> {
         }
     }
 
-    /// Takes the script's steps and further ones. If those lie after [`Live::now`], the run is that of the longer script.
+    /// Takes the script's steps and further ones. If those lie in the future, the run is that of the longer script.
     pub fn extend(&mut self, steps: &[Step<W>]) {
         self.0.sim_mut().extend(steps);
     }

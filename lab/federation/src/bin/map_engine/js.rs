@@ -1,6 +1,7 @@
 //! How does JavaScript use a map?
 //!
-//! This file only converts values; [`quorumscope_federation_lab::map::Run`] documents the methods. Structures leave as JSON.
+//! This file only converts values; [`quorumscope_federation_lab::map::Run`] documents the methods.
+//! Structures leave as JSON.
 
 use std::sync::Arc;
 
