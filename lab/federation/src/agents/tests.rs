@@ -49,12 +49,14 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
 #[test]
 fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
     let mut coverage = Coverage::default();
-    for (case, kills) in (1..).zip(draw::kills()) {
+    for (case, kills) in sweep::seeds(1..1 + draw::kills().count() as u64).zip(draw::kills()) {
         let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
         assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
         coverage.add(&one);
     }
-    assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
+    if sweep::is_whole() {
+        assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
+    }
 }
 
 #[test]
