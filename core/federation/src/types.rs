@@ -83,14 +83,20 @@ impl fmt::Display for AgentId {
 
 impl fmt::Display for Epoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.parts() {
-            (Self(0), own) => write!(f, "epoch {own}"),
-            (Self(global), own) => write!(f, "epoch {global}.{own}"),
-        }
+        write!(f, "epoch {}", self.number())
     }
 }
 
 impl Epoch {
+    /// Its number as people read it: `2`, or `3.1` for the first epoch of a region in the global epoch 3.
+    #[must_use]
+    pub fn number(self) -> String {
+        match self.parts() {
+            (Self(0), own) => own.to_string(),
+            (Self(global), own) => format!("{global}.{own}"),
+        }
+    }
+
     /// A region that holds this global epoch counts its own epochs from here. They lie below those of the next one.
     #[must_use]
     pub fn in_region(self) -> Self {
@@ -118,9 +124,9 @@ impl Seq {
     }
 }
 
-/// The time in which a host keeps its memory. A restart ends it, and so does a confirmed suspicion.
+/// Names one process of a host, which keeps its memory. A restart ends the process, and so does a confirmed suspicion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Life {
+pub struct ProcessId {
     /// The start of the process, as the node's store counts it.
     pub start: Incarnation,
     /// How often this process was declared dead.
@@ -187,12 +193,12 @@ pub struct Profile {
 }
 
 /// The node that sent a command. The voter that took the command has put it into the entry's client number.
-pub(crate) fn sender(client: ClientId) -> NodeId {
+pub fn sender(client: ClientId) -> NodeId {
     NodeId((client.0 >> 20) as u32)
 }
 
 /// A digest that is the same natively and in wasm. It is not cryptographic.
-pub(crate) fn digest(value: &impl Hash) -> Digest {
+pub fn digest(value: &impl Hash) -> Digest {
     let mut chain = Chain::new();
     value.hash(&mut chain);
     Digest(chain.finish())

@@ -1,0 +1,229 @@
+//! When is a write durable, and what is left after a crash?
+//!
+//! A sync covers all writes that were queued when it began (group commit);
+//! writes become durable in the order of their tickets. A crash keeps a prefix
+//! of what was not synced, of a length that chance decides.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::rng::Rng;
+use crate::storage::{DiskImage, Gap, Hard, Write};
+use crate::types::{LogIndex, RecordId, Span, Ticket, Time};
+
+/// The sync latency of a hung disk: longer than any run.
+pub const HANGS: Span = Span::from_secs(3_600);
+
+/// A write that is not durable yet, and the record that began it.
+#[derive(Clone, Debug)]
+pub struct Pending<H> {
+    /// The write.
+    pub write: Write<H>,
+    /// Its record.
+    pub began: RecordId,
+}
+
+/// One node's disk.
+#[derive(Clone, Debug)]
+pub struct Disk<H> {
+    /// What is durable; shared by forked worlds until it changes.
+    pub image: Arc<DiskImage<H>>,
+    /// Writes to come, in the order of their tickets.
+    pub pending: VecDeque<Pending<H>>,
+    /// How many of them the sync under way covers; 0 while the disk is idle.
+    syncing: usize,
+    /// When that sync began.
+    since: Time,
+    /// When it ends.
+    due: Time,
+    /// How long a sync takes.
+    pub latency: (Span, Span),
+    /// The last durable ticket of this incarnation.
+    pub durable: Option<Ticket>,
+    /// Whether a hard state was ever written durably.
+    pub has_hard: bool,
+    /// Hard states that became durable and that the checkers have not seen yet.
+    pub synced: Vec<H>,
+}
+
+/// What a completed sync made durable.
+#[derive(Debug)]
+pub struct Completed {
+    /// The last of its tickets.
+    pub ticket: Ticket,
+    /// The record that began that write.
+    pub began: RecordId,
+    /// The lowest index after the log's base that it changed, where it changed the log.
+    pub from: Option<LogIndex>,
+}
+
+impl<H: Hard> Disk<H> {
+    /// A disk that holds `image`.
+    pub fn new(image: DiskImage<H>, latency: (Span, Span)) -> Self {
+        let image = Arc::new(image);
+        let (since, due) = (Time(0), Time(0));
+        Self {
+            image,
+            pending: VecDeque::new(),
+            syncing: 0,
+            since,
+            due,
+            latency,
+            durable: None,
+            has_hard: false,
+            synced: Vec::new(),
+        }
+    }
+
+    /// Queues a write.
+    pub fn write(&mut self, write: Write<H>, began: RecordId) {
+        self.pending.push_back(Pending { write, began });
+    }
+
+    /// Begins a sync where the disk is idle and writes wait; returns when it ends.
+    pub fn begin_sync(&mut self, now: Time, rng: &mut Rng) -> Option<Time> {
+        if self.syncing > 0 || self.pending.is_empty() {
+            return None;
+        }
+        self.syncing = self.pending.len();
+        self.since = now;
+        self.due = now + rng.span(self.latency);
+        Some(self.due)
+    }
+
+    /// Since when writes wait for it; `None` where none does.
+    pub fn waits_since(&self) -> Option<Time> {
+        (!self.pending.is_empty()).then_some(self.since)
+    }
+
+    /// From here on a sync takes so long. Returns the new end of the one under way, where that would take longer.
+    pub fn set_latency(&mut self, now: Time, latency: (Span, Span)) -> Option<Time> {
+        self.latency = latency;
+        let latest = now + latency.1;
+        let is_late = self.syncing > 0 && self.due > latest;
+        is_late.then(|| {
+            self.due = latest;
+            latest
+        })
+    }
+
+    /// Makes durable what the sync under way covers. `None` where none ends now.
+    pub fn complete(&mut self, now: Time) -> Option<Result<Completed, Gap>> {
+        if now < self.due {
+            return None;
+        }
+        let count = std::mem::take(&mut self.syncing);
+        self.make_durable(count)
+    }
+
+    fn make_durable(&mut self, count: usize) -> Option<Result<Completed, Gap>> {
+        let mut last: Option<Completed> = None;
+        let image = Arc::make_mut(&mut self.image);
+        for Pending { mut write, began } in self.pending.drain(..count) {
+            let has_hard = write.hard.is_some();
+            self.synced.extend(write.hard.clone());
+            let compacted = write.compact.map(|compact| compact.index.next());
+            let from = lowest_changed(&write).into_iter().chain(compacted).min();
+            if let Err(gap) = image.take(&mut write) {
+                return Some(Err(gap));
+            }
+            self.has_hard |= has_hard;
+            self.durable = Some(write.ticket);
+            let earlier = last.as_ref().and_then(|completed| completed.from);
+            let from = match (from, earlier) {
+                (Some(a), Some(b)) => Some(a.min(b)),
+                (a, b) => a.or(b),
+            };
+            last = Some(Completed { ticket: write.ticket, began, from });
+        }
+        last.map(Ok)
+    }
+
+    /// The power is gone: a prefix of the pending writes reaches the disk, the rest is lost. Returns the last
+    /// ticket that survived, where writes were pending, and how many were lost.
+    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<Ticket>, u64), Gap> {
+        self.syncing = 0;
+        if self.pending.is_empty() {
+            return Ok((None, 0));
+        }
+        let pending = self.pending.len() as u64;
+        let lucky = rng.below(pending + 1);
+        let outcome = self.make_durable(usize::try_from(lucky).unwrap_or(0));
+        self.pending.clear();
+        match outcome {
+            Some(Err(gap)) => Err(gap),
+            Some(Ok(_)) | None => Ok((self.durable, pending - lucky)),
+        }
+    }
+}
+
+/// The lowest index that a write changes.
+pub fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
+    match (write.truncate, write.append.first().map(|entry| entry.index)) {
+        (Some(a), Some(b)) => Some(a.min(b)),
+        (a, b) => a.or(b),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::Entries;
+    use crate::membership::Membership;
+    use crate::types::{Incarnation, NodeId};
+
+    /// The number of the last write.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    struct Last(u64);
+
+    impl Hard for Last {}
+
+    fn write(sequence: u64) -> Write<Last> {
+        let ticket = Ticket { incarnation: Incarnation(1), sequence };
+        let append = Entries::new();
+        Write { ticket, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
+    }
+
+    fn disk() -> Disk<Last> {
+        Disk::new(DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])), (Span(5), Span(5)))
+    }
+
+    #[test]
+    fn one_sync_covers_the_writes_that_were_queued_when_it_began_and_no_later_one() {
+        let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
+        disk.write(write(1), RecordId::default());
+        disk.write(write(2), RecordId::default());
+        assert_eq!(disk.begin_sync(Time(1), &mut rng), Some(Time(6)));
+        disk.write(write(3), RecordId::default());
+        assert_eq!(disk.begin_sync(Time(2), &mut rng), None);
+        assert!(disk.complete(Time(5)).is_none());
+        assert!(matches!(disk.complete(Time(6)), Some(Ok(Completed { ticket: Ticket { sequence: 2, .. }, .. }))));
+        assert_eq!(disk.image.hard, Last(2));
+        assert_eq!(disk.pending.len(), 1);
+    }
+
+    #[test]
+    fn a_disk_that_hangs_ends_its_sync_once_it_works_again() {
+        let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
+        assert_eq!(disk.set_latency(Time(0), (HANGS, HANGS)), None, "nothing is under way");
+        disk.write(write(1), RecordId::default());
+        assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HANGS.0)));
+        assert_eq!(disk.set_latency(Time(70), (Span(5), Span(9))), Some(Time(79)));
+        assert!(disk.complete(Time(79)).is_some());
+        assert!(disk.complete(Time(HANGS.0)).is_none(), "its old end means nothing");
+    }
+
+    #[test]
+    fn a_crash_keeps_a_prefix_of_what_was_not_synced() {
+        let mut kept = [false; 4];
+        for seed in 0..64 {
+            let mut disk = disk();
+            (1..4).for_each(|sequence| disk.write(write(sequence), RecordId::default()));
+            let (survived, lost) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
+            assert_eq!(survived.map_or(0, |ticket| ticket.sequence), disk.image.hard.0);
+            assert_eq!(disk.image.hard.0 + lost, 3);
+            kept[usize::try_from(disk.image.hard.0).expect("at most 3")] = true;
+        }
+        assert_eq!(kept, [true; 4]);
+    }
+}

@@ -1,0 +1,390 @@
+//! How does a run of agents advance?
+//!
+//! This file passes events to the machines, and finds the end of a run. `faults` carries out the script, and `clients`
+//! has the clients.
+
+use std::cell::{Ref, RefCell};
+use std::rc::Rc;
+
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_federation::cluster::{Cluster, ClusterGroup, Health, Refusal, Role, Vote};
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::detector::Probe;
+use quorumscope_federation::join::{Departure, Genesis};
+use quorumscope_federation::node::{Effect, Event, Group, Message, Node, Step};
+use quorumscope_federation::rules::Rule;
+use quorumscope_federation::types::{Resources, Version, Zone, decode, encode};
+
+use super::check::{Checker, Invariant};
+use super::clients::Client;
+use super::machine::{GROUPS, Machine, Outbox, Packet};
+use super::regions::{ABROAD, Border, gateway};
+use super::script::{Action, Promise, Script, Zones};
+use super::tell::Line;
+use super::{Coverage, Options, Report};
+use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
+
+/// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
+pub(super) const PATIENCE: Span = Span::from_secs(90);
+/// How often the world looks whether the run is over.
+pub(super) const REVIEW: Span = Span::from_millis(250);
+
+#[derive(Clone)]
+pub enum Due {
+    Packet(NodeId, NodeId, Packet),
+    Start(NodeId),
+    Client(usize),
+    Review,
+}
+
+pub(crate) struct World {
+    pub sim: Sim<Self>,
+    /// Its `old` nodes and its agents change with the steps.
+    pub script: Script,
+    pub options: Options,
+    pub genesis: Genesis,
+    pub machines: Vec<Machine>,
+    pub clients: Vec<Client>,
+    pub checker: Rc<RefCell<Checker>>,
+    /// The zones that are cut off.
+    pub cuts: Vec<Zones>,
+    pub border: Border,
+    pub coverage: Coverage,
+    /// The messages and bytes that each node has sent, while they are counted.
+    pub meter: Option<Vec<(u64, u64)>>,
+    /// The first state of the cluster group.
+    blank: ClusterGroup,
+    outbox: Outbox,
+}
+
+impl sim::World for World {
+    type Event = Due;
+    type Process = NodeId;
+    type Stage = Step;
+    type Action = Action;
+    type Invariant = Invariant;
+    type Line = Line;
+
+    fn sim(&self) -> &Sim<Self> {
+        &self.sim
+    }
+
+    fn sim_mut(&mut self) -> &mut Sim<Self> {
+        &mut self.sim
+    }
+
+    fn on_event(&mut self, event: Due) {
+        match event {
+            Due::Packet(_, OUTSIDE, packet) => self.on_outside(packet),
+            Due::Packet(from, to, packet) if to.0 > ABROAD => self.export(from, to, packet),
+            Due::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
+            Due::Start(node) => self.start(node),
+            Due::Client(client) => self.on_client_timer(client),
+            Due::Review => self.review(),
+        }
+    }
+
+    fn on_wake(&mut self, node: NodeId) {
+        self.on_node(node, None);
+    }
+
+    fn on_step(&mut self, action: Action) {
+        self.note(Line::Did(action));
+        self.act(action);
+    }
+}
+
+impl World {
+    pub fn new(script: &Script, options: &Options) -> Self {
+        let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
+        let genesis = super::faults::genesis(script);
+        let cluster = ClusterGroup::new(&genesis, options.rules);
+        let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
+        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.judge.clone());
+        checker.mailboxes.limit = script.mailbox_bytes;
+        let mut world = Self {
+            sim,
+            script: script.clone(),
+            options: options.clone(),
+            genesis,
+            machines: Vec::new(),
+            clients: Vec::new(),
+            checker: Rc::new(RefCell::new(checker)),
+            cuts: Vec::new(),
+            border: Border::default(),
+            coverage: Coverage::default(),
+            meter: None,
+            blank: if options.tell { cluster.explaining() } else { cluster },
+            outbox: Outbox::default(),
+        };
+        script.founders.iter().for_each(|_| world.add_machine(None));
+        script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
+        world.sim.at(Time(1_500_000), Due::Review);
+        world
+    }
+
+    pub fn report(self) -> Report {
+        let checker = self.checker.borrow();
+        let mut coverage = Coverage { records: checker.records(), ..self.coverage };
+        coverage.add(&checker.mailboxes.coverage);
+        self.sim.report(checker.digest(), coverage)
+    }
+
+    /// The latest state that any replica of the cluster group has reached.
+    pub fn cluster(&self) -> Ref<'_, Cluster> {
+        Ref::map(self.checker.borrow(), |checker| &checker.cluster)
+    }
+
+    pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
+        self.machines.get_mut((node.0 as usize).checked_sub(1)?)
+    }
+
+    /// The zone and the capacity of a node. A node that has joined is like the last founder.
+    pub fn site(&self, node: NodeId) -> Option<(Zone, Resources)> {
+        self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
+    }
+
+    /// Whether a cut lies between two nodes.
+    pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
+        self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
+    }
+
+    pub fn note(&mut self, line: Line) {
+        self.coverage.count(&line);
+        if self.options.tell {
+            self.sim.note(line);
+        }
+    }
+
+    pub fn send(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        if self.crosses(to, &packet) {
+            return self.export(from, to, packet);
+        }
+        if from == to {
+            return self.sim.after(LOOPBACK, Due::Packet(from, to, packet));
+        }
+        if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
+            *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
+        }
+        if !self.are_apart(from, to) {
+            self.sim.send(gateway(from), gateway(to), traffic(&packet), Due::Packet(from, to, packet));
+        }
+    }
+
+    /// The scheduler that a node's program knows.
+    fn program(&self, node: NodeId) -> Version {
+        if self.script.old.contains(node) { Version::FIRST } else { Version::LATEST }
+    }
+
+    /// The first state of a node's replica.
+    fn blank(&self, node: NodeId, group: Group) -> Observed {
+        let checker = self.checker.clone();
+        if group == Group::Cluster {
+            let mut blank = self.blank.clone();
+            blank.program = self.program(node);
+            return Observed::new(blank, move |entry, group, _| checker.borrow_mut().cluster_applied(entry, group));
+        }
+        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        let chunk = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
+        let blank = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk);
+        let blank = blank.with_mailboxes(self.script.mailbox_bytes);
+        Observed::new(blank, move |entry, group, applied| checker.borrow_mut().data_applied(entry, applied, group))
+    }
+
+    fn start(&mut self, id: NodeId) {
+        let (now, seed) = (self.sim.now, self.sim.rng.bits());
+        let Some(machine) = self.machine(id).filter(|machine| machine.node.is_none() && !machine.diskless) else {
+            return;
+        };
+        let has = |group: &Group| machine.first_voters(*group).contains(&id) || machine.host.stores.contains_key(group);
+        let groups: Vec<_> = GROUPS.into_iter().filter(has).collect();
+        let node = machine.boot(now);
+        let mut node = self.connect(id, node);
+        node.program = self.program(id);
+        self.machines[id.0 as usize - 1].node = Some(node);
+        groups.into_iter().for_each(|group| self.start_replica(id, group, seed));
+        self.sim.wake_now(id);
+    }
+
+    fn start_replica(&mut self, id: NodeId, group: Group, seed: u64) {
+        let (now, salt, blank) = (self.sim.now, group as u64, self.blank(id, group));
+        let Some(machine) = self.machine(id) else { return };
+        let config = sim::settings(machine.first_voters(group));
+        machine.host.recover(now, (group, salt + 1), &config, blank, seed ^ salt);
+    }
+
+    /// Passes a packet or, without one, a wake-up to a node. A node gets a replica with its group's first message.
+    fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
+        let now = self.sim.now;
+        if let Some((_, Packet::Raft(group, _))) = input
+            && self.machine(id).is_some_and(|machine| machine.node.is_some() && machine.host.raft(group).is_none())
+        {
+            let seed = self.sim.rng.bits();
+            self.start_replica(id, group, seed);
+        }
+        let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
+        let Some(machine) = running else { return };
+        let (awake, timers_first) = machine.paused;
+        match input {
+            Some((from, packet)) if now < awake => {
+                return self.sim.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
+            }
+            Some((from, packet)) => machine.on_packet(now, from, packet, &mut self.outbox),
+            None if now < awake => {}
+            None => machine.on_wake(now, &mut self.outbox),
+        }
+        let (Some(node), Some(deadline)) = (&machine.node, machine.deadline()) else { return };
+        let process = node.process();
+        self.checker.borrow_mut().stepped(id, node);
+        self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
+
+        let mut outbox = core::mem::take(&mut self.outbox);
+        self.sim.judge.check(outbox.broken.take().map_or(Ok(()), Err));
+        let decisions = core::mem::take(&mut self.checker.borrow_mut().decisions);
+        decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
+        outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
+        if let Some(message) = outbox.announcement.take() {
+            let others = (1..=self.machines.len() as u32).map(NodeId).filter(|other| *other != id);
+            others.for_each(|other| self.send(id, other, Packet::Node(message.clone())));
+        }
+        for effect in outbox.effects.drain(..) {
+            if let Effect::Reply(client, number, reply) = &effect {
+                self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
+            }
+            self.carry_out(id, effect);
+        }
+        self.outbox = outbox;
+        if let Some(Promise::Unsuspected(steady)) = self.script.promise {
+            let checker = self.checker.borrow();
+            let suspect = checker.cluster.members.get(&steady).is_some_and(|member| member.health != Health::Up);
+            checker.require(!suspect, Invariant::Steady, || format!("{steady} became suspect"));
+        }
+    }
+
+    fn carry_out(&mut self, id: NodeId, effect: Effect) {
+        match effect {
+            Effect::Send(to, message) => {
+                if let (Message::Probe(Probe::PingFor(node)), Some(Promise::Undoubted(steady, from))) =
+                    (&message, self.script.promise)
+                {
+                    let is_kept = *node != steady || self.sim.now < from;
+                    self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} doubts {steady}"));
+                }
+                self.send(id, to, Packet::Node(message));
+            }
+            Effect::Ask(to, ask) => self.send(id, to, Packet::Ask(ask)),
+            Effect::Reply(client, number, reply) => self.send(id, OUTSIDE, Packet::Reply(client, number, reply)),
+            Effect::Note(event) => {
+                if let Event::Began(_, step) = event {
+                    self.coverage.faults_at_steps += self.sim.trigger(step, |_| Span(0));
+                }
+                if let (Event::Refused(_), Some(machine)) = (&event, self.machine(id)) {
+                    machine.refused = true;
+                }
+                self.note(Line::Node(id, event));
+            }
+        }
+    }
+
+    fn on_outside(&mut self, packet: Packet) {
+        if let Packet::Reply(client, number, reply) = packet {
+            self.on_reply(client, number, &reply);
+        } else if let Packet::Told(Group::Cluster, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) =
+            packet
+            && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
+        {
+            self.note(Line::Refused(refusal));
+        }
+    }
+
+    fn review(&mut self) {
+        self.spawn();
+        self.review_effects();
+        if !self.sim.settled && self.sim.is_calm() && !self.is_excused() {
+            self.sim.settled = self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
+        }
+        self.sim.after(REVIEW, Due::Review);
+    }
+
+    /// An endless run may keep a cut, lose a majority for good, or promote a dead node. The cluster then owes no progress.
+    pub fn is_excused(&self) -> bool {
+        let cluster = &self.cluster();
+        let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
+        let runs = |id: &NodeId| {
+            self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone) && !is_banned(id)
+        };
+        let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(|id| runs(id)).count() > voters.len();
+        let with = |votes: &[Vote]| cluster.voters.with(votes);
+        let whole = match cluster.voters.index {
+            LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
+            // Without this rule the log is to blame if the voters that stay lack a majority.
+            _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
+            _ => {
+                let stages = [with(&[Vote::Held, Vote::Losing]), with(&[Vote::Held]), cluster.voters.wanted()];
+                stages.iter().all(|voters| has_majority(voters)) && with(&[Vote::Gaining]).iter().all(runs)
+            }
+        };
+        self.sim.endless && !(whole && self.cuts.is_empty())
+    }
+
+    /// The first thing that keeps the run from ending.
+    pub fn unsettled(&self) -> Option<String> {
+        let cluster = &self.cluster();
+        for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
+            let admission = cluster.roster.members().get(&id);
+            let process = machine.node.as_ref().map(Node::process);
+            let member = cluster.members.get(&id).copied().unwrap_or_default();
+            let left = cluster.roster.departure(id) == Some(Departure::Left);
+            if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
+                if member.health != Health::Down {
+                    return Some(format!("{id} is gone, and the log does not say so"));
+                }
+            } else if member.health != Health::Up || process != Some(member.process) {
+                return Some(format!("{id} runs, and the log does not say so"));
+            }
+        }
+        let mut agents = cluster.agents.iter();
+        if let Some((id, _)) =
+            agents.find(|(_, agent)| agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some())
+        {
+            return Some(format!("the move of {id} does not end"));
+        }
+        if cluster.voters.are_changing() {
+            return Some("the change of the voters does not end".into());
+        }
+        if let Some(chore) = cluster.chores.first() {
+            return Some(format!("the data group does not learn that {chore}"));
+        }
+        if let Some(what) = self.checker.borrow().mailboxes.undelivered(cluster) {
+            return Some(what);
+        }
+        // The checker has seen to it that no node fits a pending agent.
+        let pending = |client: &Client| {
+            cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
+        };
+        let waiting = self
+            .clients
+            .iter()
+            .find(|client| client.served.is_none_or(|began| began < self.sim.calm) && !pending(client));
+        waiting.map(|client| format!("{} gets no answer from {}", client.id, client.agent))
+    }
+}
+
+fn traffic(packet: &Packet) -> Traffic {
+    match packet {
+        Packet::Node(Message::Probe(_)) => Traffic::Probes,
+        Packet::Ask(ask) if ask.group == Group::Data => Traffic::Data,
+        Packet::Told(Group::Data, _) => Traffic::Data,
+        Packet::Ask(ask) if !ask.read => Traffic::Commands,
+        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint | Message::Voters(_)) => {
+            Traffic::Views
+        }
+        Packet::Node(
+            Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
+        )
+        | Packet::Raft(..)
+        | Packet::Reply(..) => Traffic::Any,
+    }
+}

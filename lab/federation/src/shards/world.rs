@@ -1,0 +1,216 @@
+//! How does a run of shards advance?
+//!
+//! Each node runs one replica of each group in which it votes. A crash also ends the node's movers. `callers` has the
+//! clients, the operator and the movers.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use quorumscope_core::executor::Output;
+use quorumscope_core::protocol::{Input, Outcome};
+use quorumscope_core::protocols::raft;
+use quorumscope_core::sim::Clock;
+use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span, Time};
+use quorumscope_federation::shard::{Command, Group, GroupId, Move, MoveId, Mover, Stage};
+
+use super::callers::{Caller, Job};
+use super::check::{Checker, Invariant};
+use super::{Action, Line, Report, Script};
+use crate::sim::{self, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
+
+/// The groups have this long after the last fault.
+const PATIENCE: Span = Span::from_secs(30);
+/// How often leaders look for moves, and the world looks whether the run is over.
+const REVIEW: Span = Span::from_millis(100);
+
+#[derive(Clone)]
+pub enum Due {
+    Input(NodeId, GroupId, Input<RaftMessage>),
+    Answer(ClientId, RequestNumber, Outcome),
+    Timer(ClientId),
+    Start(NodeId),
+    Review,
+}
+
+/// How far a move has come.
+#[derive(Clone, Copy)]
+pub struct Progress {
+    /// The move, as its latest mover found it in the map.
+    pub order: Move,
+    /// The node of the mover that has asked last.
+    pub driver: NodeId,
+    /// What that mover asked for.
+    pub stage: Stage,
+    /// When the move reached that stage.
+    pub since: Time,
+}
+
+pub(crate) struct World {
+    pub sim: Sim<Self>,
+    pub script: Rc<Script>,
+    pub checker: Rc<RefCell<Checker>>,
+    pub callers: BTreeMap<ClientId, Caller>,
+    /// How many callers there have been.
+    pub called: u64,
+    pub hosts: BTreeMap<NodeId, Host<GroupId>>,
+    /// The moves that have had a mover, the oldest first.
+    pub driven: BTreeMap<MoveId, Progress>,
+}
+
+impl sim::World for World {
+    type Event = Due;
+    type Process = (NodeId, GroupId);
+    type Stage = Stage;
+    type Action = Action;
+    type Invariant = Invariant;
+    type Line = Line;
+
+    fn sim(&self) -> &Sim<Self> {
+        &self.sim
+    }
+
+    fn sim_mut(&mut self) -> &mut Sim<Self> {
+        &mut self.sim
+    }
+
+    fn on_event(&mut self, event: Due) {
+        match event {
+            Due::Input(node, group, input) => self.step(node, group, input),
+            Due::Answer(caller, number, outcome) => self.on_outcome(caller, number, outcome),
+            Due::Timer(caller) => self.on_timer(caller),
+            Due::Start(node) => self.start(node),
+            Due::Review => {
+                self.sim.settled =
+                    self.sim.is_calm() && self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
+                self.start_movers();
+                self.sim.after(REVIEW, Due::Review);
+            }
+        }
+    }
+
+    fn on_wake(&mut self, (node, group): (NodeId, GroupId)) {
+        self.step(node, group, Input::DeadlineReached);
+    }
+
+    fn on_step(&mut self, action: Action) {
+        self.sim.note(Line::Did(action));
+        match action {
+            Action::Crash(nodes, lasts) => {
+                for (node, host) in &mut self.hosts {
+                    if nodes.contains(*node) && host.crash() {
+                        self.callers.retain(|_, caller| caller.home != *node);
+                        self.sim.after(lasts, Due::Start(*node));
+                    }
+                }
+                self.sim.fault_lasts(lasts);
+            }
+            Action::Disturb(fault) => self.sim.disturb(fault),
+            Action::Split(at) => self.operate(Command::Split(at)),
+            Action::Move(slot, to) => self.operate(Command::Move(slot, to)),
+        }
+    }
+}
+
+impl World {
+    pub fn new(script: &Script) -> Self {
+        let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
+        let checker = Rc::new(RefCell::new(Checker::new(script, sim.judge.clone())));
+        let (callers, hosts, driven) = Default::default();
+        let mut world = Self { sim, script: Rc::new(script.clone()), checker, callers, called: 0, hosts, driven };
+        script.groups.iter().flat_map(|(_, voters)| voters).for_each(|node| world.start(*node));
+        world.add_clients();
+        world.sim.at(Time(0), Due::Review);
+        world
+    }
+
+    pub fn report(self) -> Report {
+        let checker = self.checker.borrow();
+        self.sim.report(checker.digest(), checker.coverage)
+    }
+
+    pub fn voters(&self, group: GroupId) -> &[NodeId] {
+        self.script.groups.iter().find(|(id, _)| *id == group).map_or(&[], |(_, voters)| voters)
+    }
+
+    pub fn send(&mut self, from: NodeId, to: NodeId, due: Due) {
+        if from == to { self.sim.after(LOOPBACK, due) } else { self.sim.send(from, to, Traffic::Any, due) }
+    }
+
+    fn start(&mut self, node: NodeId) {
+        let host = self.hosts.entry(node).or_insert_with(|| Host::new(node, Clock::default(), 0));
+        if host.is_up() {
+            return;
+        }
+        host.starts.0 += 1;
+        let groups = self.script.groups.iter().zip(1..).filter(|((_, voters), _)| voters.contains(&node));
+        for (&(group, ref voters), cluster) in groups {
+            let leader_zones = vec![group.preferred_leader(voters).into_iter().collect()];
+            let config = raft::Config { leader_zones, ..sim::settings(voters) };
+            let checker = self.checker.clone();
+            let blank = Observed::new(Group::new(group, self.script.settings), move |entry, state, applied| {
+                checker.borrow_mut().applied(group, entry, state, applied);
+            });
+            host.recover(self.sim.now, (group, cluster), &config, blank, self.sim.rng.bits());
+            self.sim.wake_now((node, group));
+        }
+    }
+
+    fn step(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
+        let Some(host) = self.hosts.get_mut(&node) else { return };
+        let (outputs, broken) = host.step(self.sim.now, group, input);
+        self.sim.judge.check(broken.map_or(Ok(()), |broken| Err((Invariant::RaftRuns, broken.to_string()))));
+        self.checker.borrow_mut().lines.drain(..).for_each(|line| self.sim.note(line));
+        if let Some(deadline) = host.deadline(group) {
+            self.sim.wake((node, group), host.clock.when(deadline));
+        }
+        for output in outputs {
+            match output {
+                Output::Send(to, message) => {
+                    self.send(node, to, Due::Input(to, group, Input::Receive { from: node, message }));
+                }
+                Output::Answer(id, number, outcome) => {
+                    if let Some(home) = self.callers.get(&id).map(|caller| caller.home) {
+                        self.send(node, home, Due::Answer(id, number, outcome));
+                    }
+                }
+                Output::Operator(_) | Output::Note(_) => {}
+            }
+        }
+    }
+
+    /// The clients go on for at least a second after a command.
+    fn operate(&mut self, command: Command) {
+        self.add_caller(OUTSIDE, Job::Operator(command));
+        self.sim.fault_lasts(Span::from_secs(1));
+    }
+
+    /// A mover goes on after its node has lost the lead, so several may drive one move.
+    fn start_movers(&mut self) {
+        for node in self.voters(GroupId::Global).to_vec() {
+            let leader = self.hosts.get(&node).filter(|host| host.leads(GroupId::Global).is_some());
+            let map = leader.and_then(|host| host.state::<Group>(GroupId::Global)?.map());
+            for order in map.map(|map| map.moves().to_vec()).unwrap_or_default() {
+                let drives =
+                    |caller: &Caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == order.id);
+                if !self.callers.values().any(drives) {
+                    let progress = Progress { order, driver: node, stage: Stage::Expect, since: self.sim.now };
+                    let resumed = self.driven.insert(order.id, progress).is_some();
+                    self.checker.borrow_mut().coverage.moves_resumed += u64::from(resumed);
+                    self.sim.note(Line::Drives(node, order.id));
+                    let mover = Mover::new(order, self.script.settings.rules, Mono(self.sim.now.0));
+                    self.add_caller(node, Job::Mover(order.id, Box::new(mover)));
+                }
+            }
+        }
+    }
+
+    /// The first thing that keeps the run from ending.
+    fn unsettled(&self) -> Option<String> {
+        let waiting = self.callers.iter().find(|(_, caller)| match &caller.job {
+            Job::Client(client) => client.served.is_none_or(|began| began < self.sim.calm),
+            Job::Operator(_) | Job::Mover(..) => true,
+        });
+        self.checker.borrow().unsettled().or(waiting.map(|(id, _)| format!("{id} gets no answer")))
+    }
+}
