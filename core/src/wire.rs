@@ -24,9 +24,6 @@ use crate::types::{ClientId, NodeId, RecordId, RequestNumber, Time};
 /// The first byte of every frame. It rises when a type on the wire gains a variant or a field.
 pub const VERSION: u8 = 2;
 
-/// The oldest version that is read, by [`Frame::decode_within`].
-pub const OLDEST_VERSION: u8 = 1;
-
 /// The largest frame that a receiver accepts. It fits the state of a node with a full log.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
 
@@ -389,5 +386,4 @@ impl WireError {
 }
 
 mod codec;
-mod older;
 pub use codec::{Batch, decode_message, encode_message};

@@ -171,11 +171,6 @@ impl Checkpoints {
         self.votes.iter().find(of).map(|vote| (vote.checkpoint, vote.signature))
     }
 
-    /// All votes of this voter.
-    pub fn said_by(&self, voter: NodeId) -> impl Iterator<Item = (Checkpoint, Signature)> {
-        self.votes.iter().filter(move |vote| vote.voter == voter).map(|vote| (vote.checkpoint, vote.signature))
-    }
-
     /// Drops all votes up to and including this sequence number.
     pub fn forget_through(&mut self, sequence: Sequence) {
         self.votes.retain(|vote| vote.checkpoint.sequence > sequence);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::{
     Cluster, Frame, Hello, MAX_FRAME_BYTES, MAX_LINKS, MAX_MEMBERS, MAX_NAME_BYTES, MAX_OPERATION_BYTES,
-    MAX_TEXT_BYTES, OLDEST_VERSION, Problem, Records, VERSION, WireError, older,
+    MAX_TEXT_BYTES, Problem, Records, VERSION, WireError,
 };
 use crate::edge::MAX_RANGES;
 use crate::record::{AnyMessage, Command, Record};
@@ -21,10 +21,10 @@ impl Frame {
         postcard::to_extend(self, vec![VERSION]).expect("a growing list takes any frame").into()
     }
 
-    /// Reads a frame of this version, of at most [`MAX_FRAME_BYTES`]. A page needs no other: its relay serves it, too.
+    /// Reads a frame of this version, of at most [`MAX_FRAME_BYTES`].
     ///
     /// # Errors
-    /// What keeps the bytes from being a frame.
+    /// The reason why the bytes are not such a frame.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         within_bytes(bytes, MAX_FRAME_BYTES)?;
         match bytes.split_first() {
@@ -34,16 +34,13 @@ impl Frame {
         }
     }
 
-    /// Reads a frame of this version or the one before, of at most `limit` bytes.
+    /// Like [`Frame::decode`], with a lower limit on the bytes.
     ///
     /// # Errors
-    /// What keeps the bytes from being a frame.
+    /// The reason why the bytes are not such a frame.
     pub fn decode_within(bytes: &[u8], limit: usize) -> Result<Self, WireError> {
         within_bytes(bytes, limit)?;
-        match bytes.split_first() {
-            Some((&OLDEST_VERSION, body)) => older::decode(body)?.checked(),
-            _ => Self::decode(bytes),
-        }
+        Self::decode(bytes)
     }
 
     fn checked(self) -> Result<Self, WireError> {

@@ -210,7 +210,10 @@ fn a_list_that_claims_more_than_its_bytes_hold_is_an_error() {
 #[test]
 fn another_version_and_an_empty_message_are_told_apart() {
     assert_eq!(Frame::decode(&[]), Err(WireError::Empty));
-    assert_eq!(Frame::decode(&[VERSION + 1, 0]), Err(WireError::Version { found: VERSION + 1 }));
+    for found in [VERSION - 1, VERSION + 1] {
+        assert_eq!(Frame::decode(&[found, 0]), Err(WireError::Version { found }));
+        assert_eq!(Frame::decode_within(&[found, 0], 2), Err(WireError::Version { found }));
+    }
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl Hello {
             node: config.node.id,
             cluster: config.cluster.id,
             configuration: digest.finish(),
-            versions: (wire::VERSION - 1, wire::VERSION),
+            versions: (wire::VERSION, wire::VERSION),
             incarnation,
             process: crate::random_seed()?,
             max_format: Some(config.offered_format()),
