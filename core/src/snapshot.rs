@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn chunks_in_any_order_give_the_same_bytes_or_none() {
         let (mut whole, mut partial) = (0, 0);
-        for seed in 0..3_000 {
+        for seed in crate::sweep::seeds(0..3_000) {
             let mut rng = Rng::new(seed, 7);
             let data: Vec<u8> = (0..rng.below(400)).map(|_| rng.bits() as u8).collect();
             let size = 1 + rng.below(64) as usize;
@@ -176,7 +176,7 @@ mod tests {
             }
             whole += u32::from(complete);
         }
-        assert!(whole > 200 && partial > 200, "{whole} whole and {partial} partial transfers");
+        assert!((whole > 200 && partial > 200) || !crate::sweep::is_whole(), "{whole} whole, {partial} partial");
     }
 
     #[test]

@@ -251,6 +251,7 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
         #[test]
         fn a_memory_answers_as_the_verifier_does_and_stays_bounded(
             capacity in 0..6usize,

@@ -1,107 +1,97 @@
-//! The executor under a test's control: the test decides when a write is durable and when a report arrives.
+//! [`Durable`] under a test's control: the test decides when a write is durable.
 
-use std::collections::VecDeque;
-use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Executor, Machine, Output};
+use super::{Durable, Hook, Machine};
 use crate::entry::Entry;
 use crate::machine::NotAState;
-use crate::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Protocol};
+use crate::protocol::{Applied, Effect, EffectOf, Protocol, ReadHow};
 use crate::snapshot::Snapshot;
-use crate::storage::{DiskImage, Write};
-use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, Term, Ticket};
+use crate::storage::DiskImage;
+use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, Ticket};
 
-/// What an effect leaves for the test to do.
-pub(crate) enum Task<P: Protocol> {
-    Emit(Output<P>),
-    /// Call [`Manual::sync`].
-    Sync,
-    /// Pass this input to the node.
-    Report(Input<P::Message>),
+/// A node of any test cluster. Its writes wait in the outbox until the test syncs them.
+pub(crate) type TestNode<P, M> = Durable<P, M, Probe<P>>;
+
+/// Holds a node's disk and records its effects. Panics if the protocol breaks the executor's contract.
+pub(crate) struct Probe<P: Protocol> {
+    /// The synced part of the store.
+    pub(crate) disk: DiskImage<P::Hard>,
+    pub(crate) events: Vec<P::Event>,
+    /// Each message, and whether it names a write to wait for.
+    pub(crate) sent: Vec<(P::Message, bool)>,
+    /// The answered reads, each with its read index.
+    pub(crate) reads: Vec<(RequestNumber, LogIndex, ReadHow)>,
+    pub(crate) applied: Vec<Arc<Entry>>,
+    /// The indexes of the snapshots that the node has installed.
+    pub(crate) restored: Vec<LogIndex>,
+    /// Set if the protocol stops itself, or if the machine rejects a snapshot.
+    may_halt: bool,
 }
 
-/// An executor whose writes wait, with the test's own data `T` about the node.
-pub(crate) struct Manual<P: Protocol, M, T> {
-    executor: Executor<P, M>,
-    pub(crate) writes: VecDeque<Write<P::Hard>>,
-    durable: u64,
-    waiting: Vec<(Ticket, Output<P>)>,
-    pub(crate) test: T,
+impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
+    fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
+        match effect {
+            Effect::Send { message, after, .. } => self.sent.push((message.clone(), after.is_some())),
+            Effect::Apply { from, through } => {
+                let entries = self.disk.entries(*from, *through);
+                assert!(!entries.is_empty(), "applied entries are durable");
+                self.applied.extend_from_slice(entries);
+            }
+            Effect::Restore { index } => {
+                let stored = self.disk.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
+                assert_eq!(stored, Some(*index), "a restored snapshot is durable");
+                self.restored.push(*index);
+            }
+            Effect::Read { request, index, how } => self.reads.push((request.number, *index, *how)),
+            Effect::Note(event) => self.events.push(event.clone()),
+            Effect::Broken(_) => self.may_halt = true,
+            _ => {}
+        }
+        RecordId::default()
+    }
+
+    fn on_halted(&mut self, fact: &str) {
+        assert!(self.may_halt, "the protocol breaks the executor's contract: {fact}");
+    }
+
+    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
+        let restored = machine.restore(snapshot);
+        self.may_halt |= restored.is_err();
+        restored.map_err(|_| "the state machine can read the stored snapshot")
+    }
 }
 
-impl<P: Protocol, M: Machine, T: Default> Manual<P, M, T> {
+impl<P: Protocol, M: Machine + Clone> TestNode<P, M> {
     /// Starts the next incarnation of a node.
     pub(crate) fn start(
         config: &P::Config,
         id: NodeId,
-        mut image: DiskImage<P::Hard>,
+        mut disk: DiskImage<P::Hard>,
         machine: M,
         seed: u64,
         now: Now,
     ) -> Self {
-        image.incarnation.0 += 1;
-        let executor = Executor::recover(config, id, image, machine, seed, now);
-        assert_eq!(executor.broken, None);
-        Self { executor, writes: VecDeque::new(), durable: 0, waiting: Vec::new(), test: T::default() }
+        disk.incarnation.0 += 1;
+        let (events, sent, reads, applied, restored) = Default::default();
+        let probe = Probe { disk: disk.clone(), events, sent, reads, applied, restored, may_halt: false };
+        let mut node = Self::recover(config, id, &disk, machine, probe, seed, now);
+        node.set_listening(true);
+        node
     }
 
-    /// Steps the protocol, unless it has stopped. The test passes each effect to [`Self::execute`].
-    pub(crate) fn step(&mut self, now: Now, input: Input<P::Message>) -> EffectsOf<P> {
-        let mut effects = Effects::listening();
-        if self.broken.is_none() {
-            self.protocol.step(now, input, &mut effects);
-        }
-        effects
+    /// The synced part of the store.
+    pub(crate) fn disk(&self) -> &DiskImage<P::Hard> {
+        &self.hook.disk
     }
 
-    /// Panics if the effect breaks the executor's contract.
-    pub(crate) fn execute(&mut self, effect: EffectOf<P>) -> Option<Task<P>> {
-        let mut task = None;
-        match effect {
-            Effect::Send { to, message, after: Some(ticket) } if ticket.sequence > self.durable => {
-                self.waiting.push((ticket, Output::Send(to, message)));
-            }
-            Effect::Write(write) => {
-                task = Some(Task::Sync);
-                self.writes.push_back(write);
-            }
-            Effect::Broken(fact) => self.broken = Some(fact),
-            Effect::Snapshot { index } => {
-                let (digest, data) = self.machine.snapshot(None);
-                task = Some(Task::Report(Input::snapshot_taken(index, digest, data)));
-            }
-            Effect::Restore { index } => {
-                self.executor.execute(effect, true, drop).unwrap();
-                assert_eq!(self.applied, index, "the effect names the stored snapshot");
-            }
-            effect => self.executor.execute(effect, true, |output| task = Some(Task::Emit(output))).unwrap(),
-        }
-        task.or_else(|| self.reports.pop_front().map(Task::Report))
-    }
-
-    /// Makes the oldest write durable. Returns its ticket and the messages that waited for it.
-    pub(crate) fn sync(&mut self) -> Option<(Ticket, Vec<Output<P>>)> {
-        let write = self.writes.pop_front()?;
-        self.image.apply(&write).expect("a write continues the log");
-        self.durable = write.ticket.sequence;
-        let released = self.waiting.extract_if(.., |(after, _)| after.sequence <= write.ticket.sequence);
-        Some((write.ticket, released.map(|(_, send)| send).collect()))
-    }
-}
-
-impl<P: Protocol, M, T> Deref for Manual<P, M, T> {
-    type Target = Executor<P, M>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.executor
-    }
-}
-
-impl<P: Protocol, M, T> DerefMut for Manual<P, M, T> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.executor
+    /// Makes the oldest write durable. The test passes the ticket to the node, unless the node crashes.
+    pub(crate) fn sync(&mut self) -> Option<Ticket> {
+        let mut write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
+        self.hook.disk.take(&mut write).expect("a write continues the log");
+        Some(write.ticket)
     }
 }
 
@@ -110,9 +100,14 @@ impl<P: Protocol, M, T> DerefMut for Manual<P, M, T> {
 pub(crate) struct Journal {
     last: LogIndex,
     pub(crate) applied: Vec<(LogIndex, Term)>,
-    pub(crate) restored: Vec<LogIndex>,
     /// The length of a snapshot; 10 by default.
-    pub(crate) snapshot_bytes: Option<usize>,
+    snapshot_bytes: Option<usize>,
+}
+
+impl Journal {
+    pub(crate) fn with_snapshot_bytes(bytes: usize) -> Self {
+        Self { snapshot_bytes: Some(bytes), ..Self::default() }
+    }
 }
 
 impl Machine for Journal {
@@ -132,7 +127,6 @@ impl Machine for Journal {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.last = snapshot.meta.index;
-        self.restored.push(self.last);
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};
 use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use crate::replica::epoch::Epochs;
-use crate::replica::testing::cluster::{Subject, settings};
+use crate::replica::testing::subjects::{Subject, settings};
 use crate::replica::testing::{CLUSTER, TestKeys, bundle, request};
 use crate::rules::{AllOn, Switches};
 use crate::types::{NodeId, Now};

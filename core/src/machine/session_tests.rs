@@ -10,6 +10,7 @@ use super::range_of;
 use super::session::{self, Payload, SessionAnswer, Sessions};
 use crate::edge::entry_for;
 use crate::entry::{Entry, EntryKind, Tags};
+use crate::sweep;
 use crate::types::{ClientId, LogIndex, RequestNumber, Span, Wall};
 
 const IDLE_LIMIT: u64 = 100;
@@ -111,7 +112,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(500)) })]
 
     /// Retries, pipelining, acknowledgements, expiry, closing, opening again and restarts from snapshots: every
     /// answer is the model's, and within one session no number is executed twice.

@@ -97,6 +97,7 @@ fn model(now: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
     fn a_command_reads_back_from_its_bytes_and_from_its_text((kind, steps) in run()) {
         for (_, command) in steps {

@@ -46,7 +46,7 @@ fn a_bundle_holds_under_its_clients_key_in_its_cluster_and_nowhere_else() {
     assert!(ring.verify(&[framed.claim(CLUSTER)]).is_err(), "one client in the name of another");
 }
 
-/// The hash is computed by the receiver, so a sender cannot give requests the hash of others.
+/// The receiver computes the hash, so a sender cannot attach the hash of other requests.
 #[test]
 fn a_bundle_that_travelled_is_the_same_and_a_changed_one_has_another_hash() {
     let sent = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
@@ -125,7 +125,7 @@ fn log_time_that_runs_ahead_waits_and_log_time_that_fell_behind_jumps_by_the_mos
 }
 
 proptest! {
-    /// Clocks within Δ of each other: what one honest node stamps the others believe.
+    /// If clocks are within Δ of each other, honest nodes accept each other's stamps.
     #[test]
     fn honest_nodes_believe_each_others_stamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(Wall(clock), Wall(previous));
@@ -137,7 +137,7 @@ proptest! {
         }
     }
 
-    /// However a proposer lies, what is believed rises, by one jump at the most, and stays near the clock once it is.
+    /// Whatever a proposer stamps, accepted log time rises by at most one jump, and stays near the clock once it is there.
     #[test]
     fn what_is_believed_rises_by_one_jump_at_the_most(clock: u32, previous: u32, stamp: u32) {
         let (clock, previous, stamp) = (Wall(clock.into()), Wall(previous.into()), Wall(stamp.into()));

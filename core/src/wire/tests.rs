@@ -169,7 +169,7 @@ fn bytes_after_a_frame_are_an_error() {
 fn random_bytes_give_a_frame_that_encodes_again_or_an_error() {
     let mut rng = Rng::new(1, 1);
     let mut understood = 0;
-    for _ in 0..200_000 {
+    for _ in crate::sweep::seeds(0..200_000) {
         let mut bytes: Vec<u8> = (0..1 + rng.below(48)).map(|_| rng.bits() as u8).collect();
         bytes[0] = VERSION;
         if let Ok(frame) = Frame::decode(&bytes) {
@@ -185,7 +185,7 @@ fn frames_with_flipped_bytes_give_a_frame_or_an_error() {
     let mut rng = Rng::new(2, 1);
     for frame in frames() {
         let whole = frame.encode();
-        for _ in 0..5_000 {
+        for _ in crate::sweep::seeds(0..5_000) {
             let mut bytes = whole.to_vec();
             for _ in 0..=rng.below(3) {
                 let position = rng.below(bytes.len() as u64) as usize;

@@ -173,7 +173,7 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(200)))]
 
     #[test]
     fn claims_hold_together_exactly_if_each_holds_alone_and_the_first_forged_one_is_named(

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Ballot, Body, Config, Effects, HardState, Message, Paxos, Settings};
+use super::{Ballot, Body, Config, Effects, Message, Paxos, Settings};
 use crate::entry::{EntryKind, Proposal};
+use crate::executor::testing::{Journal, TestNode};
 use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{Applied, Effect, Input, Outcome, Protocol, ReadRequest, Role};
 use crate::rules::AllOn;
 use crate::storage::DiskImage;
-use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Span, Term};
+use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Span, Term};
 
 const WINDOW: u32 = 3;
 const ALL: &[u32] = &[1, 2, 3, 4, 5];
@@ -21,13 +22,10 @@ const ALL: &[u32] = &[1, 2, 3, 4, 5];
 /// Five nodes with instant disks. The first ones vote.
 struct Cluster {
     config: Config,
-    nodes: Vec<(Paxos, DiskImage<HardState>)>,
+    nodes: Vec<TestNode<Paxos, Journal>>,
     now: Now,
     mail: VecDeque<(NodeId, NodeId, Message)>,
-    /// Each message so far, and whether it waited for a write.
-    sent: Vec<(Body, bool)>,
     answers: Vec<Outcome>,
-    reads: Vec<LogIndex>,
 }
 
 impl Cluster {
@@ -39,17 +37,16 @@ impl Cluster {
         let now = Now::default();
         let start = |id: &u32| {
             let disk = DiskImage::formatted(1, NodeId(*id), Membership::of(config.voters.clone()));
-            (Paxos::recover(&config, NodeId(*id), &disk, 1, now).unwrap(), disk)
+            TestNode::start(&config, NodeId(*id), disk, Journal::default(), 1, now)
         };
         let nodes = ALL.iter().map(start).collect();
-        let mut cluster =
-            Self { config, nodes, now, mail: VecDeque::new(), sent: vec![], answers: vec![], reads: vec![] };
+        let mut cluster = Self { config, nodes, now, mail: VecDeque::new(), answers: vec![] };
         cluster.timeout(1).run(ALL);
         cluster
     }
 
     fn node(&self, id: u32) -> &Paxos {
-        &self.nodes[id as usize - 1].0
+        self.nodes[id as usize - 1].protocol()
     }
 
     /// The commands in a node's log; a dash stands for any other entry.
@@ -58,33 +55,21 @@ impl Cluster {
         entries.map(|entry| if entry.kind == EntryKind::Command { char::from(entry.payload[0]) } else { '-' }).collect()
     }
 
+    /// Each message so far, and whether it waited for a write.
+    fn sent(&self) -> impl Iterator<Item = (&Body, bool)> {
+        self.nodes.iter().flat_map(|node| &node.hook.sent).map(|(message, waited)| (&message.body, *waited))
+    }
+
     fn step(&mut self, id: u32, input: Input<Message>) -> &mut Self {
-        let (node, disk) = &mut self.nodes[id as usize - 1];
-        let (mut inputs, mut out) = (VecDeque::from([input]), Effects::new());
-        while let Some(input) = inputs.pop_front() {
-            node.step(self.now, input, &mut out);
-            for effect in out.drain() {
-                match effect {
-                    Effect::Send { to, message, after } => {
-                        self.sent.push((message.body.clone(), after.is_some()));
-                        self.mail.push_back((NodeId(id), to, message));
-                    }
-                    Effect::Write(write) => {
-                        disk.apply(&write).expect("writes continue the log");
-                        inputs.push_back(Input::Written(write.ticket));
-                    }
-                    Effect::Apply { through, .. } | Effect::Restore { index: through } => {
-                        inputs.push_back(Input::Applied { through, results: vec![] });
-                    }
-                    Effect::Snapshot { index } => {
-                        inputs.push_back(Input::snapshot_taken(index, Digest(0), "ten bytes.".into()));
-                    }
-                    Effect::Answer { outcome, .. } => self.answers.push(outcome),
-                    Effect::Read { index, .. } => self.reads.push(index),
-                    Effect::Broken(fact) => panic!("{fact}"),
-                    Effect::AnswerOperator(_) | Effect::Note(_) | Effect::Project { .. } => {}
-                }
-            }
+        let node = &mut self.nodes[id as usize - 1];
+        let mut next = Some(input);
+        while let Some(input) = next {
+            node.step(self.now, input);
+            assert_eq!(node.broken(), None);
+            self.answers.extend(node.outbox.answers.drain(..).map(|answer| answer.outcome));
+            self.mail.extend(node.outbox.messages.drain(..).map(|sent| (NodeId(id), sent.to, sent.message)));
+            let taken = node.outbox.snapshots.pop().map(|frozen| frozen.make(Journal::default()).unwrap());
+            next = taken.map(|taken| Input::SnapshotTaken(taken.into())).or_else(|| node.sync().map(Input::Written));
         }
         self
     }
@@ -106,9 +91,8 @@ impl Cluster {
     }
 
     fn restart(&mut self, id: u32) -> &mut Self {
-        let (node, disk) = &mut self.nodes[id as usize - 1];
-        disk.incarnation.0 += 1;
-        *node = Paxos::recover(&self.config, NodeId(id), disk, 2, self.now).unwrap();
+        let node = &mut self.nodes[id as usize - 1];
+        *node = TestNode::start(&self.config, NodeId(id), node.disk().clone(), Journal::default(), 2, self.now);
         self
     }
 
@@ -164,8 +148,8 @@ fn the_highest_reported_ballot_gives_the_value() {
 /// §2.5: "An acceptor records its intended response in stable storage before actually sending the response."
 #[test]
 fn only_prepare_promise_and_accepted_wait_for_the_disk() {
-    for (body, waited) in &Cluster::led(3).propose(1, "x").run(ALL).sent {
-        assert_eq!(*waited, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
+    for (body, waited) in Cluster::led(3).propose(1, "x").run(ALL).sent() {
+        assert_eq!(waited, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
     }
 }
 
@@ -180,7 +164,7 @@ fn a_restarted_proposer_uses_a_new_ballot() {
 fn a_stable_leader_runs_phase_one_once() {
     let mut cluster = Cluster::led(3);
     assert_eq!(cluster.propose(1, "abcdefg").run(ALL).log(3), "abcdefg");
-    let count = |is: fn(&Body) -> bool| cluster.sent.iter().filter(|(body, _)| is(body)).count();
+    let count = |is: fn(&Body) -> bool| cluster.sent().filter(|(body, _)| is(body)).count();
     assert_eq!((count(|body| *body == Body::Prepare), count(|body| matches!(body, Body::Accept(_)))), (2, 14));
 }
 
@@ -239,21 +223,22 @@ fn a_proposer_behind_a_snapshot_fetches_it_before_it_proposes() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "ab").run(&[1, 2]).step(2, Input::TakeSnapshot).timeout(3).propose(3, "c").run(&[2, 3]);
     assert_eq!((cluster.log(3).as_str(), cluster.node(3).applied), ("c", LogIndex(3)));
-    assert_eq!(cluster.nodes[2].1.snapshot, cluster.nodes[1].1.snapshot);
-    assert_eq!(cluster.nodes[2].1.hard.accepted, [], "the log replaces the votes");
+    assert_eq!(cluster.nodes[2].disk().snapshot, cluster.nodes[1].disk().snapshot);
+    assert_eq!(cluster.nodes[2].disk().hard.accepted, [], "the log replaces the votes");
 }
 
 #[test]
 fn a_new_leader_reads_what_phase_one_found_and_the_old_one_reads_nothing() {
     let mut cluster = Cluster::led(3);
     cluster.propose(1, "x").run(&[2]).timeout(3).read(3).run(&[2, 3]).read(1).run(ALL);
-    assert_eq!(cluster.reads, [LogIndex(1)]);
+    let reads = cluster.nodes.iter().flat_map(|node| &node.hook.reads);
+    assert_eq!(reads.map(|(_, index, _)| *index).collect::<Vec<_>>(), [LogIndex(1)]);
 }
 
 #[test]
 fn a_node_without_its_store_stays_silent() {
     let mut cluster = Cluster::led(3);
-    cluster.nodes[1].1 = DiskImage::empty();
+    cluster.nodes[1].hook.disk = DiskImage::empty();
     cluster.restart(2).timeout(3).run(&[2, 3]);
     assert_eq!((cluster.node(3).role(), cluster.node(2).next_deadline()), (Role::Candidate, None));
 }

@@ -1,4 +1,4 @@
-//! Which attestations convict, which do not, and nothing that a stranger does to them convicts anybody.
+//! Contradicting attestations convict their signer. Nothing that a third party does to them convicts anybody.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::protocols::pbft::{Subject, Value};
 use crate::replica::testing::{CLUSTER, TestRing, TestSigner};
 use crate::types::{NodeId, Sequence, Term};
 
-/// Attestations that were said in a run, of each node, each once; what is forged is left out.
+/// The distinct attestations of each node in a run, without the forged ones.
 #[derive(Default)]
 pub(crate) struct Gathered {
     said: BTreeMap<NodeId, BTreeMap<Vec<u8>, Signed>>,
     headers: BTreeMap<Hash256, Header>,
-    /// In the order in which they were said.
+    /// In the order of sending.
     order: Vec<(NodeId, Signed)>,
 }
 
@@ -44,11 +44,20 @@ impl Gathered {
         self.headers.insert(header.hash(), header);
     }
 
-    pub(crate) fn attestations(&self) -> usize {
-        self.order.len()
+    /// Asserts that the attestations convict only `liars`, and adds the verdicts to `tally`.
+    #[track_caller]
+    pub(crate) fn judge(&self, domain: &Domain, liars: &[NodeId], seed: u64, tally: &mut Tally) {
+        let (verdicts, found) = (self.convicted(domain), self.watched(domain, 64));
+        assert!(!self.order.is_empty(), "seed {seed}");
+        assert!(verdicts.keys().all(|node| liars.contains(node)), "seed {seed}: {verdicts:?} of {liars:?}");
+        assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
+        tally.attestations += self.order.len();
+        tally.convicted += verdicts.len();
+        tally.watched += found.len();
+        tally.offences.extend(verdicts.into_values().flatten());
     }
 
-    /// Whom any two attestations convict, or one, and of what. Each verdict is judged by the keys.
+    /// The offences that one or two attestations prove, by culprit. Checks the signatures of each verdict.
     pub(crate) fn convicted(&self, domain: &Domain) -> BTreeMap<NodeId, BTreeSet<Offence>> {
         let mut convicted: BTreeMap<NodeId, BTreeSet<Offence>> = BTreeMap::new();
         for (by, said) in &self.said {
@@ -82,8 +91,8 @@ impl Gathered {
         Some(Signed { attestation: Attestation::VoteFor(Box::new(header)), signature: signed.signature })
     }
 
-    /// Whom a watch finds out that hears all of it and remembers so many attestations of each.
-    pub(crate) fn watched(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
+    /// The culprits that a watch finds if it hears everything and keeps `capacity` attestations of each node.
+    fn watched(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
         let mut watch = Watch::new(*domain, capacity);
         self.headers.values().for_each(|header| watch.show(header.clone()));
         let mut found = BTreeSet::new();
@@ -95,6 +104,24 @@ impl Gathered {
             assert!(watch.len() <= self.said.len() * (capacity + 3));
         }
         found
+    }
+}
+
+/// The verdicts of many runs.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    attestations: usize,
+    convicted: usize,
+    watched: usize,
+    pub(crate) offences: BTreeSet<Offence>,
+}
+
+impl Tally {
+    /// Asserts that the runs exceed these counts, and that a watch finds nine of ten culprits.
+    #[track_caller]
+    pub(crate) fn assert_above(&self, attestations: usize, convicted: usize) {
+        assert!(self.attestations > attestations && self.convicted > convicted, "{self:?}");
+        assert!(self.watched * 10 >= self.convicted * 9, "{self:?}");
     }
 }
 
@@ -246,7 +273,7 @@ fn a_new_view_convicts_its_primary_where_it_does_not_follow_and_where_there_are_
     assert_eq!(verdict(began(4, 1), began(4, 1)), None);
 }
 
-/// A judge computes no more than [`super::MAX_WINDOW`] numbers for each view change, whatever it is given.
+/// A judge examines at most [`super::MAX_WINDOW`] numbers of each view change, for any input.
 #[test]
 fn a_new_view_over_numbers_that_no_window_holds_is_not_computed() {
     for prepared in [at(1, u64::MAX - 1, 1), at(1, super::MAX_WINDOW + 8, 1), at(1, 3, 1)] {
@@ -414,6 +441,7 @@ fn some_word() -> impl Strategy<Value = Attestation> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
     fn evidence_is_alike_in_either_order_comes_back_from_its_bytes_and_holds_under_its_own_key_alone(
         one in some_word(), other in some_word(), spoilt in any::<proptest::sample::Index>(),

@@ -1,4 +1,4 @@
-//! The pool against a plain list, and its claims one by one.
+//! Tests the claims of the pool, and compares it with a plain list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -168,7 +168,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// A bundle, when it arrived, whether it is proposed.
+/// A bundle, its arrival time, and whether it is proposed.
 type Listed = (Arc<Bundle>, Mono, bool);
 
 /// The pool as a list and a map, with sums counted anew each time.
@@ -242,6 +242,7 @@ impl Plain {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
     fn the_pool_is_a_list_with_bounds(changes in prop::collection::vec(change(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2 };

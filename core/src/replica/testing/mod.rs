@@ -1,27 +1,36 @@
-//! A scheme for tests that sign often: a signature is a hash that anybody could make, so it proves nothing to
-//! anybody but these tests.
+//! Keys, requests and a simulated cluster for the tests of all Byzantine protocols.
+//!
+//! Most tests sign with a hash that anybody could compute. That is fast, and proves nothing outside these tests.
 
+pub(crate) mod claims;
 pub(crate) mod cluster;
+pub(crate) mod epochs;
+pub(crate) mod subjects;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::{Bundle, Signers};
-use crate::crypto::{Claim, Forged, Hasher256, Identity, Signature, Signer, Statement, Verifier};
-use crate::entry::{Class, Proposal, Tags};
+use crate::crypto::{
+    Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Hasher256, Identity, Signature, Signer, Statement, Verifier,
+};
+use crate::entry::Proposal;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// Signs for one identity.
 #[derive(Debug)]
 pub(crate) struct TestSigner(pub(crate) Identity);
 
-/// The only signature of a statement that holds.
+/// The only valid signature of a statement.
 fn signature(by: Identity, statement: &Statement) -> Signature {
     let hash = Hasher256::new().update(&by.bytes()).update(statement.bytes()).finish();
     let mut bytes = [0; 64];
     bytes[..32].copy_from_slice(&hash.0);
     Signature(bytes)
+}
+
+/// Signs in the name of a node.
+pub(crate) fn sign(by: NodeId, statement: &Statement) -> Signature {
+    signature(Identity::Node(by), statement)
 }
 
 impl Signer for TestSigner {
@@ -34,7 +43,7 @@ impl Signer for TestSigner {
     }
 }
 
-/// Verifies what [`TestSigner`]s have signed.
+/// Verifies the signatures of [`TestSigner`]s.
 #[derive(Debug)]
 pub(crate) struct TestRing;
 
@@ -55,13 +64,37 @@ impl Signers for TestKeys {
     }
 }
 
-/// One request with so many bytes of payload.
-pub(crate) fn request(client: u64, number: u64, bytes: usize) -> Proposal {
-    let (client, number, payload) = (ClientId(client), RequestNumber(number), Bytes::from(vec![7; bytes]));
-    Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload }
+/// Ed25519 keys, derived from the identities.
+#[derive(Debug)]
+pub(crate) struct RealKeys;
+
+impl RealKeys {
+    fn secret(identity: Identity) -> Ed25519Signer {
+        Ed25519Signer::new(identity, Hash256::of(&identity.bytes()).0)
+    }
+
+    /// The public keys of the first seven nodes and clients.
+    fn ring() -> Ed25519Ring {
+        let mut ring = Ed25519Ring::default();
+        for identity in (1..=7).flat_map(|id| [Identity::Node(NodeId(id)), Identity::Client(ClientId(id.into()))]) {
+            ring.register(identity, Self::secret(identity).public_key()).expect("a fresh key");
+        }
+        ring
+    }
 }
 
-/// A client's requests with these numbers and so many bytes each, signed.
+impl Signers for RealKeys {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        Some(Arc::new(Self::secret(Identity::Node(node))))
+    }
+}
+
+/// One request with a payload of this length.
+pub(crate) fn request(client: u64, number: u64, bytes: usize) -> Proposal {
+    Proposal::new(ClientId(client), RequestNumber(number), vec![7; bytes])
+}
+
+/// A signed bundle of requests with these numbers, each with a payload of this length.
 pub(crate) fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> {
     let proposals = numbers.iter().map(|number| request(client, *number, bytes)).collect();
     Arc::new(Bundle::signed(CLUSTER, proposals, &TestSigner(Identity::Client(ClientId(client)))))
@@ -69,3 +102,8 @@ pub(crate) fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> 
 
 /// The cluster of these tests.
 pub(crate) const CLUSTER: u64 = 1;
+
+/// All cases, or in the quick tier every 19th. Unlike a prefix, a stride reaches the late crash points too.
+pub(crate) fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.step_by(if crate::sweep::is_whole() { 1 } else { 19 })
+}

@@ -172,7 +172,7 @@ fn recipe() -> impl Strategy<Value = Recipe> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(400)))]
 
     #[test]
     fn a_batch_holds_exactly_if_each_signature_holds_alone_also_by_other_hands(

@@ -1,20 +1,21 @@
-//! Whatever a peer sends, with signatures that hold or not: no panic, and memory that is bounded.
+//! No message makes a replica panic or exceed its bounds on memory, whether its signatures hold or not.
 
 use std::sync::Arc;
 
 use super::super::message::SignedCheckpoint;
 use super::super::{Block, Fetch, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use super::cluster::{World, n};
+use super::cluster::{n, start, start_with};
 use super::craft::{batch, certificate_of};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{Input, Protocol as _};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
-use crate::types::{Digest, LogIndex, Mono, NodeId, Sequence, Term, Wall};
+use crate::sweep;
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
 struct Liar {
     rng: Rng,
-    /// Blocks that somebody may ask for or certify.
+    /// The blocks so far. Later messages may ask for them or certify them.
     blocks: Vec<Arc<Block>>,
     batches: Vec<Batch>,
 }
@@ -138,38 +139,38 @@ impl Liar {
 #[test]
 fn whatever_arrives_nothing_panics_and_little_is_kept() {
     let mut whole = 0;
-    for seed in 0..400 {
-        let mut world = World::new(4, seed, |config| {
+    for seed in sweep::seeds(0..400) {
+        let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 4;
             config.settings.max_blocks = 24;
         });
-        (2..=4).for_each(|other| world.crash(n(other)));
-        let batches = (0..4).map(|number| batch(&world, number)).collect();
+        (2..=4).for_each(|other| cluster.crash(other));
+        let batches = (0..4).map(|number| batch(&cluster, number)).collect();
         let mut liar = Liar { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
         for number in 0..250 {
             let (from, message) = (n(liar.rng.below(6) as u32), liar.message());
-            let replica = &world.node(1).instance();
+            let replica = cluster.instance(1);
             let mut claims = Vec::new();
             replica.claims(from, &message, &mut claims);
-            world.step(n(1), Input::Receive { from, message });
+            cluster.step(n(1), Input::Receive { from, message });
             if number % 10 == 0 {
-                world.run(crate::types::Span(liar.rng.below(50_000)));
-                world.ask(1, number + 1);
+                cluster.run_micros(liar.rng.below(50_000));
+                cluster.ask_all(1, number + 1);
             }
-            let replica = &world.node(1).instance();
+            let replica = cluster.instance(1);
             let kept = [replica.votes.len(), replica.pacemaker.len()];
             assert!(kept.into_iter().all(|kept| kept <= 4), "one of each voter: {kept:?}");
             assert!(replica.sync.len() <= 24 + 64, "a chain that is fetched: {}", replica.sync.len());
             assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
-        whole += u32::from(world.node(1).broken.is_none());
+        whole += u32::from(cluster.node(1).broken().is_none());
     }
-    assert!(whole > 100, "with forged signatures that hold an invariant may break: {whole} did not");
+    assert!(whole > 100 || !sweep::is_whole(), "unverified messages may stop a replica, and {whole} ran on");
 }
 
 #[test]
 fn inputs_that_belong_to_nothing_change_nothing() {
-    let mut world = World::new(4, 1, |_| {});
+    let mut cluster = start(4, 1);
     let ticket = crate::types::Ticket { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
     let data = bytes::Bytes::from_static(b"state");
     let inputs = [
@@ -182,11 +183,10 @@ fn inputs_that_belong_to_nothing_change_nothing() {
         Input::ExpiryAt(None),
     ];
     for input in inputs {
-        world.step(n(1), input);
-        world.now = Mono(world.now.0 + 1);
+        cluster.step(n(1), input);
+        cluster.now += 1;
     }
-    world.keep_sent = true;
-    world.run(crate::types::Span::from_secs(5));
-    world.check(1);
-    assert_eq!(world.sent.len(), 0);
+    cluster.run(5_000);
+    cluster.check();
+    assert_eq!(cluster.sent.len(), 0);
 }

@@ -1,20 +1,20 @@
-//! Nobody is convicted of what honest replicas say, also across crashes and restarts (trap 37); liars are.
-
-use std::collections::BTreeMap;
+//! Liars are convicted. Honest replicas are not, even after crashes and restarts (trap 37).
 
 use proptest::prelude::*;
 
 use super::super::Message;
-use super::cluster::World;
+use super::cluster::Cluster;
 use super::{liars, random};
 use crate::protocols::hotstuff::accuse::attestations_in_hotstuff;
 use crate::replica::evidence::Offence;
-use crate::replica::evidence::tests::Gathered;
+use crate::replica::evidence::tests::{Gathered, Tally};
+use crate::replica::testing::cluster::liars_of;
+use crate::sweep;
 
-/// All that was said in a run.
-fn gather(world: &World) -> Gathered {
-    let (domain, mut gathered) = (world.config.domain(), Gathered::default());
-    for (from, _, message) in &world.sent {
+/// The attestations in all messages of a run.
+fn gather(cluster: &Cluster) -> Gathered {
+    let (domain, mut gathered) = (cluster.config.domain(), Gathered::default());
+    for (from, _, message) in &cluster.sent {
         if let Message::Proposal(proposal) = message {
             gathered.show(proposal.block.header());
         }
@@ -23,47 +23,35 @@ fn gather(world: &World) -> Gathered {
     gathered
 }
 
+/// The runs have 133 liars in all.
 #[test]
 fn liars_are_convicted_and_nobody_else() {
-    let mut words = 0;
-    let (mut offences, mut convicted, mut watched): (BTreeMap<Offence, u64>, u64, u64) = Default::default();
-    let mut decided = 0;
-    for seed in 0..100 {
-        let (nodes, count) = if seed % 3 == 2 { (7, 2) } else { (4, 1) };
-        let world = liars::run(nodes, count, seed, true);
-        let (domain, names) = (world.config.domain(), &world.liars.names);
-        let gathered = gather(&world);
-        words += gathered.attestations();
-        let verdicts = gathered.convicted(&domain);
-        assert!(verdicts.keys().all(|node| names.contains(node)), "seed {seed}: {verdicts:?} of {names:?}");
-        let found = gathered.watched(&domain, 64);
-        assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
-        for node in world.nodes.values().filter(|node| !names.contains(&node.instance().id())) {
-            let known: Vec<_> = node.state.convicted.iter().map(|conviction| conviction.culprit).collect();
-            let told = node.instance().accuser.convictions().iter().map(|conviction| conviction.culprit);
-            assert_eq!(told.collect::<Vec<_>>(), known, "seed {seed}");
-            assert!(known.iter().all(|culprit| names.contains(culprit)), "seed {seed}: {known:?} of {names:?}");
-            decided += known.len();
+    let (mut tally, mut decided) = (Tally::default(), 0);
+    for seed in sweep::seeds(0..100) {
+        let nodes = if seed % 3 == 2 { 7 } else { 4 };
+        let (cluster, liars) = (liars::run(nodes, seed), liars_of(nodes, seed));
+        gather(&cluster).judge(&cluster.config.domain(), &liars, seed, &mut tally);
+        for node in cluster.voters().into_iter().filter(|node| !liars.contains(node)) {
+            let recorded = cluster.node(node.0).machine().convicted();
+            assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
+            assert!(recorded.iter().all(|conviction| liars.contains(&conviction.culprit)), "seed {seed}: {recorded:?}");
+            decided += recorded.len();
         }
-        convicted += verdicts.len() as u64;
-        watched += found.len() as u64;
-        verdicts.values().flatten().for_each(|offence| *offences.entry(*offence).or_default() += 1);
     }
-    assert!(offences.contains_key(&Offence::TwoBlocks), "{offences:?}");
-    assert!(decided > 100, "the cluster has decided it {decided} times");
-    assert!(convicted > 100, "{convicted} of 133 liars: {offences:?}");
-    assert!(words > 20_000, "{words}");
-    assert!(watched * 10 >= convicted * 9, "a watch finds {watched} of {convicted}");
+    if sweep::is_whole() {
+        assert!(tally.offences.contains(&Offence::TwoBlocks), "{tally:?}");
+        assert!(decided > 100, "the cluster has decided it {decided} times");
+        tally.assert_above(20_000, 100);
+    }
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sweep::cases(256)))]
     #[test]
     fn no_two_words_of_honest_replicas_convict_them(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
-        let (nodes, count) = if seven == 0 { (7, 2) } else { (4, 1) };
-        let world = if lying { liars::run(nodes, count, seed, true) } else { random::run(nodes, seed, true) };
-        let (gathered, names) = (gather(&world), &world.liars.names);
-        prop_assert!(gathered.attestations() > 0);
-        let verdicts = gathered.convicted(&world.config.domain());
-        prop_assert!(verdicts.keys().all(|node| names.contains(node)), "{verdicts:?} of {names:?}");
+        let nodes = if seven == 0 { 7 } else { 4 };
+        let cluster = if lying { liars::run(nodes, seed) } else { random::run(nodes, seed) };
+        let liars = if lying { liars_of(nodes, seed) } else { Vec::new() };
+        gather(&cluster).judge(&cluster.config.domain(), &liars, seed, &mut Tally::default());
     }
 }

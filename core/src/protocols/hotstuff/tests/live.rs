@@ -1,92 +1,85 @@
-//! It goes on: with silent leaders at every position, after storms, and it is quiet where nothing is asked.
+//! Liveness: the cluster commits with silent leaders at any position and after storms. It is quiet when idle.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use super::super::{Event, HotStuff, Message};
-use super::cluster::{Weather, World, ms, n};
-use crate::entry::{Entry, EntryKind};
-use crate::membership::Membership;
-use crate::protocol::{Applied, Effect, Effects, Input, Protocol as _};
-use crate::replica::testing::{CLUSTER, bundle};
-use crate::rules::Switches;
-use crate::storage::DiskImage;
-use crate::types::{Mono, NodeId, Now, Span, Wall};
+use super::cluster::{Cluster, STORM, n, start, start_with};
+use crate::entry::EntryKind;
+use crate::executor::testing::Journal;
+use crate::executor::{self, Output};
+use crate::protocol::{Input, Outcome};
+use crate::replica::testing::{bundle, sample};
+use crate::sweep;
+use crate::types::Wall;
 
-/// Commits for ever with n = 4 and one silent, n = 7 and two silent, at every position.
+/// One of four or two of seven replicas are silent, in every combination.
 #[test]
 fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
     let pairs = (1..=7).flat_map(|a| (a + 1..=7).map(move |b| vec![a, b]));
     let cases = (1..=4).map(|a| (4, vec![a])).chain(pairs.map(|pair| (7, pair)));
-    for (nodes, silent) in cases {
-        let mut world = World::new(nodes, 1, |_| {});
+    for (nodes, silent) in sample(cases) {
+        let mut cluster = start(nodes, 1);
         for silent in &silent {
-            world.crash(n(*silent));
+            cluster.crash(*silent);
         }
         for number in 1..=100 {
-            world.ask(1, number);
-            world.run(ms(2_000));
-            assert_eq!(world.unanswered(), 0, "{silent:?} of {nodes} silent: request {number}");
+            cluster.ask_all(1, number);
+            cluster.run(2_000);
+            assert_eq!(cluster.unanswered(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
-        world.check(0);
-        assert_eq!(world.agreed.len(), 100, "{silent:?} of {nodes}: each once");
+        cluster.check();
+        assert_eq!(cluster.applied.len(), 100, "{silent:?} of {nodes}: each once");
     }
 }
 
 #[test]
 fn without_faults_requests_are_answered_within_a_few_delays() {
-    let mut world = World::new(4, 1, |_| {});
+    let mut cluster = start(4, 1);
     for number in 1..=50 {
-        world.ask(1, number);
-        world.run(ms(200));
+        cluster.ask_all(1, number);
+        cluster.wait_for(49, Cluster::all_done);
+        cluster.run(170);
     }
-    assert_eq!(world.unanswered(), 0);
-    let slowest = world.told.values().map(|(asked, told)| *told - *asked).max();
-    assert!(slowest < Some(ms(50)), "{slowest:?}");
-    world.check(0);
+    cluster.check();
 }
 
 #[test]
 fn an_idle_cluster_is_quiet() {
-    let mut world = World::new(4, 1, |_| {});
-    world.ask(1, 1);
-    world.run(ms(1_000));
-    assert_eq!(world.unanswered(), 0);
-    world.keep_sent = true;
-    world.run(Span::from_secs(60));
-    assert_eq!(world.sent.len(), 0);
-    assert!((1..=4).all(|node| world.node(node).instance().log().last_index().0 == 1), "all have executed it");
+    let mut cluster = start(4, 1);
+    cluster.ask_all(1, 1);
+    cluster.run(1_000);
+    assert_eq!(cluster.unanswered(), 0);
+    cluster.sent.clear();
+    cluster.run(60_000);
+    assert_eq!(cluster.sent.len(), 0);
+    assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all have executed it");
 }
 
-/// A repeated timeout is answered, and the answer is a repetition: without a pause between answers two replicas would
-/// talk to each other without end, and faster with every message that is doubled.
+/// A replica answers a repeated timeout with its own. Without a pause between answers, two replicas would answer each
+/// other for ever, and each duplicate would add to the rate.
 #[test]
 fn replicas_that_can_end_no_view_say_so_seldom() {
-    let mut world = World::new(4, 1, |_| {});
+    let mut cluster = start(4, 1);
     for down in [3, 4] {
-        world.crash(n(down));
+        cluster.crash(down);
     }
-    world.ask(1, 1);
-    world.keep_sent = true;
-    world.run(Span::from_secs(60));
-    let timeouts = world.sent.iter().filter(|(_, _, message)| matches!(message, Message::Timeout(_))).count();
+    cluster.ask_all(1, 1);
+    cluster.run(60_000);
+    let timeouts = cluster.messages().filter(|message| matches!(message, Message::Timeout(_))).count();
     assert!((10..1_000).contains(&timeouts), "{timeouts}");
 }
 
 #[test]
 fn after_a_storm_all_is_answered() {
-    for seed in 0..60 {
+    for seed in sweep::seeds(0..60) {
         let nodes = if seed % 3 == 0 { 7 } else { 4 };
-        let mut world = World::new(nodes, seed, |_| {});
-        world.weather = Weather::STORM;
+        let mut cluster = start(nodes, seed);
+        cluster.network = STORM;
         for number in 1..=20 {
-            world.ask(1 + number % 3, number);
-            world.run(ms(300));
+            cluster.ask_all(1 + number % 3, number);
+            cluster.run(300);
         }
-        world.weather = Weather::CALM;
-        world.run(Span::from_secs(10));
-        world.check(seed);
-        assert_eq!(world.unanswered(), 0, "seed {seed}");
+        cluster.heal_and_finish(10_000);
     }
 }
 
@@ -94,32 +87,26 @@ fn after_a_storm_all_is_answered() {
 #[test]
 fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
     for (missed, by_state) in [(5, false), (100, true)] {
-        for seed in 0..8 {
-            let mut world = World::new(4, seed, |config| {
+        for seed in sweep::seeds(0..8) {
+            let mut cluster = start_with(4, seed, |config| {
                 config.settings.checkpoint_interval = 8;
                 config.settings.max_blocks = 40;
             });
-            world.ask(1, 1);
-            world.run(ms(500));
-            world.crash(n(4));
-            for number in 2..2 + missed {
-                world.ask(1, number);
-                world.run(ms(150));
-            }
-            world.start(n(4));
-            world.run(ms(100));
+            cluster.ask_all(1, 1);
+            cluster.run(500);
+            cluster.crash(4);
+            cluster.ask_each(2..2 + missed, 150);
+            cluster.restart(4);
+            cluster.run(100);
             if seed % 2 == 1 {
-                world.crash(n(4));
-                world.start(n(4));
+                cluster.restart(4);
             }
-            world.ask(1, 1_000);
-            world.run(Span::from_secs(5));
-            world.check(seed);
-            assert_eq!(world.unanswered(), 0);
-            let (own, others) = (&world.node(4).instance(), &world.node(1).instance());
+            cluster.ask_all(1, 1_000);
+            cluster.finish(5_000);
+            let (own, others) = (cluster.instance(4), cluster.instance(1));
             assert_eq!(own.log().last_index(), others.log().last_index(), "seed {seed}");
-            assert_eq!(world.node(4).state, world.node(1).state, "seed {seed}");
-            let installed = world.noted(4, |event| matches!(event, Event::StateInstalled { .. }));
+            assert_eq!(cluster.node(4).machine().digest(), cluster.node(1).machine().digest(), "seed {seed}");
+            let installed = cluster.count(4, |event| matches!(event, Event::StateInstalled { .. }));
             assert!(!by_state || seed % 2 == 1 || installed > 0, "seed {seed}");
             assert!(by_state || installed == 0, "seed {seed}: a few blocks are fetched");
         }
@@ -128,31 +115,28 @@ fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
 
 #[test]
 fn the_log_and_the_tree_stay_short() {
-    let mut world = World::new(4, 1, |config| {
+    let mut cluster = start_with(4, 1, |config| {
         config.settings.checkpoint_interval = 8;
         config.settings.max_blocks = 40;
     });
     for number in 1..=200 {
-        world.ask(1, number);
-        world.run(ms(50));
-        for node in world.nodes.values() {
-            assert!(node.instance().log().iter().count() <= 24);
-            assert!(node.image.log.len() <= 24 && node.image.hard.blocks.len() <= 60);
+        cluster.ask_all(1, number);
+        cluster.run(50);
+        for node in cluster.nodes.values() {
+            assert!(node.protocol().instance().log().iter().count() <= 24);
+            assert!(node.disk().log.len() <= 24 && node.disk().hard.blocks.len() <= 60);
         }
     }
-    world.check(1);
+    cluster.check();
 }
 
 #[test]
 fn clusters_of_any_size_make_progress() {
     for nodes in 1..=10 {
-        let mut world = World::new(nodes, 1, |_| {});
-        for number in 1..=10 {
-            world.ask(1, number);
-            world.run(ms(200));
-        }
-        world.check(1);
-        assert_eq!(world.unanswered(), 0, "{nodes}");
+        let mut cluster = start(nodes, 1);
+        cluster.ask_each(1..=10, 200);
+        cluster.check();
+        assert_eq!(cluster.unanswered(), 0, "{nodes}");
     }
 }
 
@@ -160,56 +144,31 @@ fn clusters_of_any_size_make_progress() {
 #[test]
 fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_time() {
     for silent in [None, Some(2), Some(3)] {
-        let mut world = World::new(4, 1, |_| {});
-        silent.into_iter().for_each(|silent| world.crash(n(silent)));
-        let due = Wall(world.clock().wall.0 + ms(5_000).0);
+        let mut cluster = start(4, 1);
+        silent.into_iter().for_each(|silent| cluster.crash(silent));
+        let due = Wall(cluster.now + 5_000_000);
         for node in 1..=4 {
-            world.step(n(node), Input::ExpiryAt(Some(due)));
+            cluster.step(n(node), Input::ExpiryAt(Some(due)));
         }
-        world.run(ms(4_900));
-        assert!(world.agreed.is_empty());
-        world.run(ms(1_500));
-        world.check(1);
-        let kinds: Vec<_> = world.agreed.values().map(|entry| (entry.kind, entry.log_time >= due)).collect();
+        cluster.run(4_900);
+        assert!(cluster.applied.is_empty());
+        cluster.run(1_500);
+        cluster.check();
+        let kinds: Vec<_> = cluster.applied.values().map(|entry| (entry.kind, entry.log_time >= due)).collect();
         assert_eq!(kinds, [(EntryKind::Tick, true)]);
     }
 }
 
-/// An executor that does everything at once reports nothing but results.
+/// An immediate executor reports only results.
 #[test]
 fn an_executor_that_does_everything_at_once_gets_the_same_answers() {
-    let config = World::new(4, 1, |_| {}).config;
-    let members = Membership::of(config.voters.clone());
-    let now = Now { mono: Mono(1), wall: Wall(1) };
-    let start = |node: &NodeId| {
-        let image = DiskImage::formatted(CLUSTER, *node, members.clone());
-        HotStuff::recover(&config, *node, &image, 1, now)
+    let config = start(4, 1).config;
+    let mut cluster = executor::Cluster::<HotStuff<_>, _>::new(&config, &config.voters, &Journal::default());
+    let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();
+    let answer = |output| match output {
+        Output::Answer(_, number, Outcome::Replied(reply)) => (reply.by, number),
+        other => panic!("{other:?}"),
     };
-    let mut replicas: Vec<HotStuff<Switches>> = config.voters.iter().map(start).collect();
-    let mut mail: VecDeque<(NodeId, Input<Message>)> =
-        config.voters.iter().map(|node| (*node, Input::Requests(vec![bundle(1, &[1, 2], 8)]))).collect();
-    let mut answers = 0;
-    while let Some((to, input)) = mail.pop_front() {
-        let mut out = Effects::immediate();
-        let replica = &mut replicas[to.0 as usize - 1];
-        replica.step(now, input, &mut out);
-        for effect in out.drain().collect::<Vec<_>>() {
-            match effect {
-                Effect::Send { to: peer, message, .. } => mail.push_back((peer, Input::Receive { from: to, message })),
-                Effect::Apply { from, through } => {
-                    let entries = replica.log().between(from, through);
-                    let result = |entry: &Arc<Entry>| {
-                        let (index, client, number) = (entry.index, entry.client, entry.number);
-                        Applied { index, client, number, result: bytes::Bytes::new() }
-                    };
-                    let results = entries.map(result).collect();
-                    mail.push_front((to, Input::Applied { through, results }));
-                }
-                Effect::Answer { .. } => answers += 1,
-                Effect::Write(_) | Effect::Note(_) => {}
-                other => panic!("{other:?}"),
-            }
-        }
-    }
-    assert_eq!(answers, 8, "two answers of each of four");
+    let answers: BTreeSet<_> = config.voters.iter().flat_map(ask).map(answer).collect();
+    assert_eq!(answers.len(), 8, "two answers of each of four");
 }

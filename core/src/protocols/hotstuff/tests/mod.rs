@@ -1,8 +1,7 @@
-//! Claims of the HotStuff paper and of DiemBFT v4, and bugs that others have shipped, as tests.
+//! Tests of HotStuff: the claims of the paper and of DiemBFT v4, and bugs that other systems have shipped.
 //!
-//! `cluster` is a small world under one seed: delays, loss, slow disks, crashes.
-//! A scheme of its own signs where many seeds run; `paper` and `traps` build
-//! messages by hand.
+//! Most tests run the shared test cluster. `paper`, `beside`, `catch_up` and `traps` pass messages from `craft` to a
+//! single replica.
 
 mod arbitrary;
 mod beside;
@@ -11,7 +10,6 @@ mod cluster;
 mod craft;
 mod epochs;
 mod evidence;
-mod executor;
 mod liars;
 mod live;
 mod paper;

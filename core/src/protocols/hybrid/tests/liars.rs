@@ -1,22 +1,20 @@
-//! Liars before, during and after a switch: the honest agree, lose nothing, and go on.
+//! Replicas lie before, during and after a switch. The others agree, lose nothing, and stay live.
 
 use std::sync::Arc;
 
 use super::switching::run_with_switch;
-use super::{Cluster, Message};
-use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _, Statement};
+use super::{Cluster, Hybrid, Message};
+use crate::crypto::{Domain, Family, Hash256};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::hybrid::{leave, rounds};
 use crate::protocols::pbft::{self, PrePrepare, Subject, Value, Vote};
-use crate::replica::testing::TestSigner;
-use crate::replica::testing::cluster::{Tamper, n, settings};
+use crate::replica::testing::cluster::{Liar, n, settings};
+use crate::replica::testing::sign;
 use crate::replica::{Batch, Checkpoint};
 use crate::rng::Rng;
+use crate::rules::Switches;
+use crate::sweep;
 use crate::types::{NodeId, Wall};
-
-fn sign(by: NodeId, statement: &Statement) -> crate::crypto::Signature {
-    TestSigner(Identity::Node(by)).sign(statement)
-}
 
 fn pbft_domain(instance: u64) -> Domain {
     Domain { instance, ..settings(4).domain() }
@@ -81,55 +79,30 @@ fn lie(rng: &mut Rng, by: NodeId, era: u64, message: Message) -> Vec<Message> {
     }
 }
 
-/// PBFT of this era is said to have ended elsewhere.
+/// A false statement on the state at which PBFT of this era has ended.
 pub(super) fn root_of_nothing(by: NodeId, era: u64, checkpoint: Checkpoint) -> Message {
     let next = Domain { instance: 3 * (era + 1), family: Family::Hybrid, ..settings(4).domain() };
     let sealed = leave::root(Checkpoint { snapshot: Hash256([7; 32]), ..checkpoint }, &next);
     Message::Root(Box::new((sealed, sign(by, &sealed.statement(&next)))))
 }
 
-/// Lies of these replicas in all phases.
-pub(super) fn lies(seed: u64, liars: Vec<NodeId>) -> Tamper<Message> {
-    let mut rng = Rng::new(seed, 99);
-    let mut old: Vec<Message> = Vec::new();
-    Box::new(move |from, _, message| {
-        if !liars.contains(&from) {
-            return vec![message];
-        }
-        if old.len() < 200 {
-            old.push(message.clone());
-        }
-        match rng.below(10) {
-            0..=2 => vec![],
-            3..=5 => lie(&mut rng, from, 0, message),
-            6 => {
-                let again = rng.below(old.len() as u64) as usize;
-                vec![message, old[again].clone()]
-            }
-            _ => vec![message],
-        }
-    })
+impl Liar for Hybrid<Switches> {
+    fn lie(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
+        lie(rng, by, 0, message)
+    }
 }
 
 /// Trap 38.
 #[test]
 fn whatever_one_of_four_says_a_switch_loses_nothing() {
-    for seed in 0..150 {
-        let mut cluster = Cluster::new(4, seed);
-        let liar = n(1 + (seed % 4) as u32);
-        cluster.liars.insert(liar);
-        cluster.tamper = Some(lies(seed, vec![liar]));
-        run_with_switch(&mut cluster, seed);
+    for seed in sweep::seeds(0..150) {
+        run_with_switch(&mut Cluster::new(4, seed).with_f_liars());
     }
 }
 
 #[test]
 fn whatever_two_of_seven_say_a_switch_loses_nothing() {
-    for seed in 0..40 {
-        let mut cluster = Cluster::new(7, seed);
-        let liars = vec![n(1 + (seed % 7) as u32), n(1 + ((seed + 1 + seed / 7 % 5) % 7) as u32)];
-        cluster.liars.extend(liars.iter().copied());
-        cluster.tamper = Some(lies(seed, liars));
-        run_with_switch(&mut cluster, seed);
+    for seed in sweep::seeds(0..40) {
+        run_with_switch(&mut Cluster::new(7, seed).with_f_liars());
     }
 }

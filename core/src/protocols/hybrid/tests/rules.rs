@@ -1,4 +1,4 @@
-//! Each guard of the way back, and what happens without it.
+//! Each rule of the return, on and off.
 
 use super::liars::root_of_nothing;
 use super::returning::{alarm, all_in, forgetful, instances, switch};
@@ -7,7 +7,8 @@ use super::{Cluster, Message};
 use crate::protocol::Input;
 use crate::replica::testing::cluster::n;
 use crate::rules::{Rule, Switches};
-use crate::types::{Mono, Sequence};
+use crate::sweep;
+use crate::types::Sequence;
 
 fn with() -> Switches {
     Switches::all_on()
@@ -17,7 +18,7 @@ fn without(rule: Rule) -> Switches {
     Switches::all_on().without(rule)
 }
 
-/// In PBFT with some history.
+/// A cluster that has some history and has switched to PBFT.
 fn in_pbft(rules: Switches, seed: u64) -> Cluster {
     let mut cluster = forgetful(4, seed, rules);
     (1..=6).for_each(|number| cluster.ask(1, &[number]));
@@ -26,7 +27,7 @@ fn in_pbft(rules: Switches, seed: u64) -> Cluster {
     cluster
 }
 
-/// Three are alarmed again and again, and one says that it is calm.
+/// Three replicas are alarmed again and again, and one reports calm.
 #[test]
 fn one_replica_that_says_that_it_is_calm_ends_nothing() {
     let returns = |rules| {
@@ -41,8 +42,8 @@ fn one_replica_that_says_that_it_is_calm_ends_nothing() {
     assert!(returns(without(Rule::HybridLeaveOnWordsOfQuorum)));
 }
 
-/// Requests in flight when PBFT ends: with the rule they are void there and ordered again, without it some replicas
-/// have executed them where the rounds put something else.
+/// Requests are in flight when PBFT ends. With the rule they are void and ordered again. Without it some replicas
+/// execute them at places that the rounds fill differently.
 #[test]
 fn what_is_ordered_after_the_end_is_void() {
     let agrees = |rules: &Switches, seed: u64| {
@@ -55,11 +56,11 @@ fn what_is_ordered_after_the_end_is_void() {
         cluster.run(1_000);
         cluster.agrees()
     };
-    assert!((0..4).all(|seed| agrees(&with(), seed)));
+    assert!(sweep::seeds(0..4).all(|seed| agrees(&with(), seed)));
     assert!(!(0..4).all(|seed| agrees(&without(Rule::HybridLeaveEndsInstance), seed)));
 }
 
-/// A state of PBFT at its very end would not show that it is the end.
+/// A checkpoint at the last batch would not show that PBFT has ended there.
 #[test]
 fn pbft_proves_no_checkpoint_where_it_ends() {
     let ends_at_a_checkpoint = |rules: Switches, seed: u64| {
@@ -70,13 +71,13 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
         });
         let (mut ended, mut proven) = (false, false);
         while !all_in(&cluster, 3) && cluster.now < 20_000_000 {
-            cluster.tick();
+            cluster.tick(1);
             let of = |replica: &crate::protocols::hybrid::Hybrid<Switches>| {
                 let bft = replica.bft.as_ref()?;
                 let end = bft.ended().filter(|end| end.0 % 4 == 0)?;
                 Some(bft.stable_checkpoint().is_some_and(|stable| stable.checkpoint.sequence == end))
             };
-            for at_end in cluster.nodes.values().filter_map(|node| of(&node.replica)) {
+            for at_end in cluster.nodes.values().filter_map(|node| of(&node.protocol())) {
                 (ended, proven) = (true, proven || at_end);
             }
         }
@@ -88,34 +89,34 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
     assert!((0..8).any(|seed| ends_at_a_checkpoint(off, seed).1));
 }
 
-/// One liar says where PBFT has ended.
+/// One liar announces the end of PBFT.
 #[test]
 fn one_replica_alone_begins_no_era() {
     let believes = |rules| {
         let mut cluster = in_pbft(rules, 1);
-        let proof = cluster.node(2).replica.rounds.stable().cloned();
+        let proof = cluster.replica(2).rounds.stable().cloned();
         let checkpoint =
             crate::replica::Checkpoint { sequence: Sequence(3), ..proof.expect("a checkpoint").proof.checkpoint };
         let message = root_of_nothing(n(4), 0, checkpoint);
         cluster.step(n(2), Input::Receive { from: n(4), message });
         cluster.run(200);
-        cluster.node(2).replica.instance() != 2
+        cluster.replica(2).instance() != 2
     };
     assert!(!believes(with()));
     assert!(believes(without(Rule::HybridReturnFromProven)));
 }
 
-/// How long the second dwell time is, in multiples of the first.
+/// Compares the second dwell time with the first.
 #[test]
 fn the_second_return_takes_twice_as_long() {
     let dwell = |cluster: &Cluster| {
-        let replica = &cluster.node(2).replica;
+        let replica = cluster.replica(2);
         replica.calm_at().expect("in PBFT").0 - replica.calm_since.0
     };
     let growth = |rules| {
         let mut cluster = in_pbft(rules, 1);
         let first = dwell(&cluster);
-        assert!(cluster.run_until(6_000, |cluster| all_in(cluster, 3)), "{:?}", instances(&cluster));
+        cluster.wait_for(6_000, |cluster| all_in(cluster, 3));
         switch(&mut cluster, 1);
         dwell(&cluster) / first
     };
@@ -130,28 +131,27 @@ fn a_convicted_replica_does_not_lead() {
         cluster.ask(1, &[1]);
         cluster.run(50);
         (1..=4).for_each(|node| convict_one(&mut cluster, node, n(1)));
-        assert!(cluster.run_until(6_000, |cluster| all_in(cluster, 3)), "{:?}", instances(&cluster));
+        cluster.wait_for(6_000, |cluster| all_in(cluster, 3));
         cluster.ask_at(&[2, 3].map(n), 1, &[2]);
-        assert!(cluster.run_until(2_000, Cluster::all_done));
+        cluster.wait_for(2_000, Cluster::all_done);
         (1..=4).for_each(|node| cluster.restart(node));
         cluster.run(100);
-        (1..=4).map(|node| cluster.node(node).replica.rounds.leader().expect("voters").0).collect::<Vec<_>>()
+        (1..=4).map(|node| cluster.replica(node).rounds.leader().expect("voters").0).collect::<Vec<_>>()
     };
     assert_eq!(leader(with()), [2; 4]);
     assert_eq!(leader(without(Rule::HybridConvictedNeverLeads)), [1; 4]);
 }
 
-/// A message within a message, or of an era that nobody gets to, is a sign and nothing else.
+/// A nested message, or one of an impossible era, counts as a sign of a threat and has no other effect.
 #[test]
 fn eras_that_cannot_be_are_signs() {
     let mut cluster = forgetful(4, 1, with());
     let of = |era, message| Message::Later { era, message: Box::new(message) };
-    let now = |cluster: &Cluster| crate::types::Now { mono: Mono(cluster.now), wall: crate::types::Wall(cluster.now) };
     for message in
         [of(u64::MAX, Message::InPhase(Default::default())), of(0, of(0, Message::InPhase(Default::default())))]
     {
         cluster.step(n(2), Input::Receive { from: n(4), message });
     }
-    let level = cluster.node(2).replica.threat(now(&cluster));
+    let level = cluster.replica(2).threat(cluster.clock(0));
     assert_eq!(level, crate::protocols::hybrid::threat::Level::Low);
 }

@@ -1,50 +1,35 @@
-//! The switch: when, from what, and with what.
-
-use std::collections::BTreeMap;
+//! The switch from the two rounds to PBFT.
 
 use super::{Cluster, Message};
-use crate::protocol::{Effects, Input};
+use crate::protocol::Input;
 use crate::protocols::hybrid::Phase;
 use crate::replica::testing::cluster::{CALM, ROUGH, n};
+use crate::replica::testing::sample;
 use crate::rules::Rule;
-use crate::types::{LogIndex, Mono, NodeId, Now, Wall};
+use crate::sweep;
+use crate::types::NodeId;
 
 fn phases(cluster: &Cluster) -> Vec<Phase> {
-    cluster.nodes.values().map(|node| node.replica.phase()).collect()
+    cluster.nodes.values().map(|node| node.protocol().phase()).collect()
 }
 
 pub(super) fn all_in_bft(cluster: &Cluster) -> bool {
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
-    honest.into_iter().all(|(_, member)| member.replica.phase() == Phase::Bft)
+    cluster.honest().all(|node| node.protocol().phase() == Phase::Bft)
 }
 
-/// A replica finds evidence, against the last one.
+fn all_done_in_bft(cluster: &Cluster) -> bool {
+    all_in_bft(cluster) && cluster.all_done()
+}
+
+/// A replica finds evidence against the last replica.
 pub(super) fn convict(cluster: &mut Cluster, node: u32) {
-    let last = n(cluster.settings.voters.len() as u32);
+    let last = n(cluster.nodes.len() as u32);
     convict_one(cluster, node, last);
 }
 
-/// A replica finds evidence.
+/// A replica finds evidence against `liar`.
 pub(super) fn convict_one(cluster: &mut Cluster, node: u32, liar: NodeId) {
-    let Some(member) = cluster.nodes.get_mut(&n(node)).filter(|member| !member.is_down) else { return };
-    let now = Now { mono: Mono(cluster.now), wall: Wall(cluster.now) };
-    let mut out = Effects::listening();
-    member.replica.convict(now, liar, &mut out);
-    cluster.take(n(node), out);
-}
-
-/// What clients believe, by where it stands: nothing of it may change.
-pub(super) fn believed(cluster: &Cluster) -> BTreeMap<LogIndex, (u64, u64)> {
-    cluster.believed().map(|reply| (reply.index, (reply.client.0, reply.number.0))).collect()
-}
-
-/// What clients believed is what all honest replicas have applied there: they agree, and have got as far.
-pub(super) fn assert_kept(cluster: &Cluster, before: &BTreeMap<LogIndex, (u64, u64)>) {
-    let changed = before.iter().find(|(index, what)| cluster.ordered.get(index) != Some(what));
-    assert_eq!(changed, None, "a client believed this");
-    let honest = cluster.nodes.iter().filter(|(node, member)| !member.is_down && !cluster.liars.contains(node));
-    let shortest = honest.map(|(_, member)| member.replica.log().last_index()).min();
-    assert!(before.keys().max() <= shortest.as_ref(), "{shortest:?}");
+    cluster.act(n(node), |replica, now, out| replica.convict(now, liar, out));
 }
 
 #[test]
@@ -59,56 +44,53 @@ fn in_calm_it_stays_with_two_rounds() {
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4]);
 }
 
-/// docs/hybrid.md, 4: f+1 statements, one of them honest, and not one alone.
+/// docs/hybrid.md, 4: a switch needs f+1 alarms, so that one of them is honest.
 #[test]
 fn f_plus_one_alarms_switch_and_one_does_not() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
         cluster.ask(1, &[number]);
     }
-    assert!(cluster.run_until(200, Cluster::all_done));
-    let before = believed(&cluster);
+    cluster.wait_for(200, Cluster::all_done);
+    let before = cluster.believed();
     assert_eq!(before.len(), 10);
     convict(&mut cluster, 2);
     cluster.run(2_000);
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one replica may lie about what it feels");
     convict(&mut cluster, 3);
-    assert!(cluster.run_until(1_000, all_in_bft), "{:?}", phases(&cluster));
+    cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
         cluster.ask(1, &[number]);
     }
-    assert!(cluster.run_until(1_000, Cluster::all_done));
-    cluster.run(500);
-    cluster.assert_agreement();
-    assert_kept(&cluster, &before);
-    assert_eq!((cluster.states().len(), believed(&cluster).len()), (1, 20));
+    cluster.wait_for(1_000, Cluster::all_done);
+    cluster.settle(500);
+    cluster.assert_kept(&before);
+    assert_eq!(cluster.believed().len(), 20);
 }
 
-/// Six signatures on one authenticated peer's channel that do not hold: who sees them feels threatened.
+/// Six forged messages from one authenticated peer alarm a replica.
 #[test]
 fn six_forged_signatures_are_enough_to_feel_threatened() {
     let mut cluster = Cluster::new(4, 1);
     for _ in 0..6 {
         [2, 3].iter().for_each(|node| cluster.step(n(*node), Input::Forged { from: n(4) }));
     }
-    assert!(cluster.run_until(1_000, all_in_bft), "{:?}", phases(&cluster));
+    cluster.wait_for(1_000, all_in_bft);
 }
 
-/// docs/hybrid.md, 2: two terms in a row in which nothing happens.
+/// docs/hybrid.md, 2: two terms in a row without progress cause a switch.
 #[test]
 fn two_silent_leaders_in_a_row_switch() {
     let mut cluster = Cluster::new(7, 1);
     [1, 2].iter().for_each(|node| cluster.crash(*node));
     cluster.ask_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
-    assert!(cluster.run_until(6_000, |cluster| all_in_bft(cluster) && cluster.all_done()), "{:?}", phases(&cluster));
+    cluster.wait_for(6_000, all_done_in_bft);
     [1, 2].iter().for_each(|node| cluster.restart(*node));
     assert!(cluster.run_until(3_000, all_in_bft), "whoever was away joins: {:?}", phases(&cluster));
-    cluster.run(2_000);
-    cluster.assert_agreement();
-    assert_eq!(cluster.states().len(), 1);
+    cluster.settle(2_000);
 }
 
-/// Requests that wait are taken along, and what was told and not proven may come again.
+/// Pending requests carry over to PBFT.
 #[test]
 fn requests_that_wait_are_ordered_by_pbft() {
     let mut cluster = Cluster::new(4, 1);
@@ -116,11 +98,10 @@ fn requests_that_wait_are_ordered_by_pbft() {
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
     cluster.run(50);
     [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
-    assert!(cluster.run_until(1_500, |cluster| all_in_bft(cluster) && cluster.all_done()), "{:?}", phases(&cluster));
-    cluster.assert_agreement();
+    cluster.wait_for(1_500, all_done_in_bft);
 }
 
-/// A replica that slept through it all, while the others went so far that nobody holds what PBFT began with.
+/// A replica misses the switch. The others advance until none of them holds the state that PBFT began with.
 #[test]
 fn whoever_slept_through_the_switch_gets_a_later_state() {
     let mut cluster = Cluster::new(4, 1);
@@ -132,7 +113,7 @@ fn whoever_slept_through_the_switch_gets_a_later_state() {
         cluster.run(20);
     }
     [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
-    assert!(cluster.run_until(2_000, all_in_bft));
+    cluster.wait_for(2_000, all_in_bft);
     for number in 31..=90 {
         cluster.ask(1, &[number]);
         cluster.run(20);
@@ -140,100 +121,78 @@ fn whoever_slept_through_the_switch_gets_a_later_state() {
     [1, 2, 3].iter().for_each(|node| cluster.restart(*node));
     cluster.run(500);
     cluster.restart(4);
-    assert!(cluster.run_until(5_000, |cluster| all_in_bft(cluster) && cluster.all_done()), "{:?}", phases(&cluster));
-    cluster.run(2_000);
-    cluster.assert_agreement();
-    assert_eq!(cluster.states().len(), 1);
+    cluster.wait_for(5_000, all_done_in_bft);
+    cluster.settle(2_000);
 }
 
-/// A crash at every moment of a switch.
+/// One replica crashes at each moment of a switch.
 #[test]
 fn whenever_one_crashes_the_switch_goes_on_and_nothing_is_lost() {
-    for happenings in (0..700).step_by(5) {
+    for happenings in sample((0..700).step_by(5)) {
         let mut cluster = Cluster::new(4, 5);
         for number in 1..=6 {
             cluster.ask(1, &[number]);
         }
         cluster.run(8);
         [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
-        for _ in 0..happenings {
-            cluster.tick();
-        }
-        let before = believed(&cluster);
+        cluster.tick(happenings);
+        let before = cluster.believed();
         cluster.restart(1 + (happenings / 5 % 4) as u32);
-        let done = cluster.run_until(20_000, |cluster| all_in_bft(cluster) && cluster.all_done());
+        let done = cluster.run_until(20_000, all_done_in_bft);
         assert!(done, "after {happenings}: {:?}", phases(&cluster));
-        cluster.run(2_000);
-        cluster.assert_agreement();
-        assert_kept(&cluster, &before);
-        assert_eq!(cluster.states().len(), 1, "after {happenings}");
+        cluster.settle(2_000);
+        cluster.assert_kept(&before);
     }
 }
 
-/// Random runs with a switch somewhere in them.
-pub(super) fn run_with_switch(cluster: &mut Cluster, seed: u64) {
+/// A random run with a switch at a random moment.
+pub(super) fn run_with_switch(cluster: &mut Cluster) {
     cluster.network = ROUGH;
-    let nodes = cluster.settings.voters.len() as u64;
-    let (switch_at, mut before) = (2 + cluster.rng.below(12), BTreeMap::new());
+    let nodes = cluster.nodes.len() as u32;
+    let (switch_at, mut before) = (2 + cluster.rng.below(12), Vec::new());
     for number in 1..=18 {
-        let to = n(1 + cluster.rng.below(nodes) as u32);
-        cluster.ask_at(&[to], 1 + number % 3, &[number, number + 1_000]);
+        cluster.ask_any(number);
         if number == switch_at {
-            before = believed(cluster);
-            (1..=nodes as u32).for_each(|node| convict(cluster, node));
+            before = cluster.believed();
+            (1..=nodes).for_each(|node| convict(cluster, node));
         }
         match cluster.rng.below(8) {
-            0 => {
-                let node = 1 + cluster.rng.below(nodes) as u32;
-                if !cluster.node(node).is_down {
-                    let delay = cluster.rng.below(1_000_000);
-                    cluster.restart_later(node, delay);
-                }
-            }
-            1 => {
-                let mut pair = || n(1 + cluster.rng.below(nodes) as u32);
-                let (from, to) = (pair(), pair());
-                cluster.cut.insert((from, to));
-            }
+            0 => cluster.crash_any(1_000),
+            1 => cluster.cut_any(),
             2 => cluster.cut.clear(),
             _ => {}
         }
-        let pause = cluster.rng.below(200);
-        cluster.run(pause);
+        cluster.pause(200);
     }
-    cluster.assert_agreement();
     cluster.network = CALM;
-    // Alarms live in memory: who restarted feels what there is to feel again.
-    (1..=nodes as u32).for_each(|node| convict(cluster, node));
+    // A restart forgets alarms, so each replica finds the evidence again.
+    (1..=nodes).for_each(|node| convict(cluster, node));
     cluster.calm_down();
-    let done = cluster.run_until(10_000, |cluster| all_in_bft(cluster) && cluster.all_done());
-    assert!(done, "seed {seed}: {:?}", phases(cluster));
-    cluster.run(1_500);
-    cluster.assert_agreement();
-    assert_kept(cluster, &before);
-    assert_eq!(cluster.states().len(), 1, "seed {seed}");
+    cluster.wait_for(10_000, all_done_in_bft);
+    cluster.settle(1_500);
+    cluster.assert_kept(&before);
 }
 
 #[test]
 fn four_replicas_switch_in_any_weather_and_lose_nothing() {
-    for seed in 0..150 {
-        run_with_switch(&mut Cluster::new(4, seed), seed);
+    for seed in sweep::seeds(0..150) {
+        run_with_switch(&mut Cluster::new(4, seed));
     }
 }
 
 #[test]
 fn seven_replicas_switch_in_any_weather_and_lose_nothing() {
-    for seed in 0..40 {
-        run_with_switch(&mut Cluster::new(7, seed), seed);
+    for seed in sweep::seeds(0..40) {
+        run_with_switch(&mut Cluster::new(7, seed));
     }
 }
 
-/// One liar alone cannot end the two rounds.
+/// Without the rule one liar could end the two rounds.
 #[test]
 fn one_alarm_would_be_enough_without_the_rule() {
     let mut cluster = Cluster::without(4, 1, Rule::HybridAlarmsOfSeveral);
     convict(&mut cluster, 2);
-    assert!(cluster.run_until(2_000, all_in_bft), "{:?}", phases(&cluster));
+    cluster.wait_for(2_000, all_in_bft);
 }
 
 /// docs/hybrid.md, 4: a stop statement is durable before it is sent.
@@ -243,13 +202,13 @@ fn a_stop_statement_leaves_once_it_is_durable() {
         cluster.slow = [2, 3].map(n).into();
         [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
         cluster.run(500);
-        [2, 3].iter().any(|node| cluster.said.contains_key(&(n(*node), vec![7, u64::from(*node)])))
+        [2, 3].iter().any(|node| cluster.promised.contains_key(&(n(*node), vec![7, u64::from(*node)])))
     };
     assert!(!says_too_early(Cluster::new(4, 1)));
     assert!(says_too_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
 }
 
-/// The opening instance prepares stop statements of a quorum, and nothing else.
+/// The opening instance prepares only a quorum's stop statements.
 fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
     cluster.liars.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
@@ -260,11 +219,11 @@ fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
     }));
     cluster.ask(1, &[1]);
     cluster.run(50);
-    let before = believed(&cluster);
+    let before = cluster.believed();
     (2..=4).for_each(|node| convict(&mut cluster, node));
     cluster.run_until(5_000, all_in_bft);
     cluster.assert_agreement();
-    assert_kept(&cluster, &before);
+    cluster.assert_kept(&before);
     cluster
 }
 

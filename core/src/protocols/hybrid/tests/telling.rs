@@ -1,23 +1,17 @@
-//! What others see of a switch: terms, statuses, events, and no signs of lies where nobody lies.
+//! A switch as observers see it: terms, statuses and events. Honest replicas give no sign of a threat.
 
+use super::Cluster;
 use super::switching::{all_in_bft, convict};
-use super::{Cluster, Hybrid};
 use crate::protocol::{Protocol as _, Role};
-use crate::protocols::hybrid::{Event, Phase, StopReason, threat};
+use crate::protocols::hybrid::{Event, PartEvent, Phase, StopReason, threat};
 use crate::replica::testing::cluster::{CALM, ROUGH, n};
-use crate::rules::Switches;
+use crate::sweep;
 use crate::types::{Mono, NodeId, Term};
 
-fn replica(cluster: &Cluster, node: u32) -> &Hybrid<Switches> {
-    &cluster.node(node).replica
-}
-
-/// The hybrid's own events at a node, in order.
+/// The events of the switch at a node, in order.
 fn told(cluster: &Cluster, node: u32) -> Vec<Event> {
-    let events = cluster.node(node).events.iter();
-    events
-        .filter_map(|event| if let crate::event::Event::Hybrid(event) = event { Some(event.clone()) } else { None })
-        .collect()
+    let of_switch = |event| if let PartEvent::Switch(event) = event { Some(event) } else { None };
+    cluster.own_events(node).filter_map(of_switch).collect()
 }
 
 fn switched(seed: u64) -> Cluster {
@@ -25,25 +19,25 @@ fn switched(seed: u64) -> Cluster {
     for number in 1..=10 {
         cluster.ask(1, &[number]);
     }
-    assert!(cluster.run_until(200, Cluster::all_done));
+    cluster.wait_for(200, Cluster::all_done);
     [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
-    assert!(cluster.run_until(1_000, all_in_bft));
+    cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
         cluster.ask(1, &[number]);
     }
-    assert!(cluster.run_until(1_000, Cluster::all_done));
+    cluster.wait_for(1_000, Cluster::all_done);
     cluster
 }
 
-/// (instance, term) compares lexicographically: whoever is further has the higher term, in its status and its log.
+/// Terms compare by instance first. A replica that is further has the higher term, in its status and in its log.
 #[test]
 fn terms_of_nodes_and_entries_rise_over_the_phases() {
     let cluster = switched(1);
-    let terms: Vec<Term> = cluster.applied.values().map(|(term, _)| *term).collect();
+    let terms: Vec<Term> = cluster.applied.values().map(|entry| entry.term).collect();
     let expected: Vec<Term> = (0..20).map(|at| Term(0).in_instance(if at < 10 { 0 } else { 2 })).collect();
     assert_eq!(terms, expected);
     for node in 1..=4 {
-        let replica = replica(&cluster, node);
+        let replica = cluster.replica(node);
         assert_eq!(
             (replica.log().last_term(), replica.status().term),
             (Term(0).in_instance(2), Term(0).in_instance(2))
@@ -54,16 +48,14 @@ fn terms_of_nodes_and_entries_rise_over_the_phases() {
 #[test]
 fn a_status_shows_phase_and_threat_and_one_node_leads_in_each_phase() {
     let leaders =
-        |cluster: &Cluster| (1..=4).filter(|node| replica(cluster, *node).status().role == Role::Leader).count();
+        |cluster: &Cluster| (1..=4).filter(|node| cluster.replica(*node).status().role == Role::Leader).count();
     let calm = Cluster::new(4, 1);
     let cluster = switched(1);
     assert_eq!((leaders(&calm), leaders(&cluster)), (1, 1));
     for (cluster, phase, threat) in
         [(&calm, Phase::Rounds, threat::Level::None), (&cluster, Phase::Bft, threat::Level::Critical)]
     {
-        let Some(shown) = replica(cluster, 2).status().detail.map(|detail| *detail) else {
-            panic!("a part of its own")
-        };
+        let Some(shown) = cluster.replica(2).status().detail.map(|detail| *detail) else { panic!("a part of its own") };
         assert_eq!(
             (shown.phase, shown.threat, shown.rounds.is_some(), shown.bft.is_some()),
             (phase, threat, phase == Phase::Rounds, phase == Phase::Bft)
@@ -92,22 +84,22 @@ fn a_switch_is_told_step_by_step_with_its_reasons() {
 fn a_return_is_told_and_statuses_and_terms_go_on_above_what_was() {
     let mut cluster = super::returning::calm(4, 1);
     cluster.ask(1, &[1]);
-    assert!(cluster.run_until(200, Cluster::all_done));
+    cluster.wait_for(200, Cluster::all_done);
     super::returning::switch(&mut cluster, 0);
-    let before = replica(&cluster, 2).status().term;
-    assert!(cluster.run_until(6_000, |cluster| super::returning::all_in(cluster, 3)));
+    let before = cluster.replica(2).status().term;
+    cluster.wait_for(6_000, |cluster| super::returning::all_in(cluster, 3));
     let returned = |event: &Event| matches!(event, Event::Returned { era: 1, .. });
     assert_eq!(told(&cluster, 2).iter().filter(|event| returned(event)).count(), 1);
-    assert!(replica(&cluster, 2).status().term > before);
+    assert!(cluster.replica(2).status().term > before);
     super::returning::switch(&mut cluster, 1);
     let switches = told(&cluster, 2).iter().filter(|event| matches!(event, Event::Switched { .. })).count();
     assert_eq!(switches, 2, "each era tells its own switch");
 }
 
-/// Signs are for lies: who is honest gives none, however the messages of a switch overtake each other.
+/// An honest replica gives no sign of a threat, in any order of the messages of a switch.
 #[test]
 fn a_switch_among_honest_replicas_leaves_no_signs() {
-    for seed in 0..100 {
+    for seed in sweep::seeds(0..100) {
         let mut cluster = Cluster::new(4, seed);
         cluster.network = ROUGH;
         cluster.ask(1, &[1]);
@@ -120,24 +112,24 @@ fn a_switch_among_honest_replicas_leaves_no_signs() {
         for (node, member) in &cluster.nodes {
             let suspects: Vec<NodeId> = (1..=4)
                 .map(n)
-                .filter(|peer| member.replica.monitor.level_of(*peer, now) > threat::Level::None)
+                .filter(|peer| member.protocol().monitor.level_of(*peer, now) > threat::Level::None)
                 .collect();
             assert_eq!(suspects, [], "seed {seed}: {node} suspects them");
         }
     }
 }
 
-/// What is shown of a place is what certificates prove: a quorum acknowledged what is prepared, and named what is
-/// committed. Nothing is shown of places that are not held.
+/// A status shows the certificates of each link that the replica holds. A quorum has acknowledged each prepared link,
+/// and named each committed one.
 #[test]
 fn a_status_shows_who_acknowledged_and_who_named_what_is_prepared_and_committed() {
     let mut cluster = Cluster::new(4, 3);
     let (mut prepared, mut committed) = (0, 0);
     for number in 1..=6 {
         cluster.ask(1, &[number]);
-        assert!(cluster.run_until(200, Cluster::all_done));
+        cluster.wait_for(200, Cluster::all_done);
         for node in 1..=4 {
-            let Some(rounds) = replica(&cluster, node).replica().rounds else { panic!("it is in two rounds") };
+            let Some(rounds) = cluster.replica(node).replica().rounds else { panic!("it is in two rounds") };
             for link in &rounds.links {
                 assert!(!link.prepared || link.acknowledged.len() >= 3, "{link:?}");
                 assert!(!link.committed || link.named.len() >= 3, "{link:?}");

@@ -1,10 +1,10 @@
-//! Whatever a peer sends, a replica neither panics nor answers without bound, and holds no more than its bounds.
+//! No input makes a replica panic, send without bound, or exceed its bounds on memory.
 
 use std::sync::Arc;
 
-use super::cluster::{Cluster, n};
+use super::cluster::{Alone, n};
 use crate::crypto::{Hash256, Signature};
-use crate::protocol::{Applied, Input};
+use crate::protocol::{Applied, Effect, Input, Protocol as _};
 use crate::protocols::pbft::{
     Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport,
     Subject, Value, ViewChange, Vote,
@@ -12,7 +12,10 @@ use crate::protocols::pbft::{
 use crate::replica::testing::bundle;
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
-use crate::types::{ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Sequence, Term, Ticket, Wall};
+use crate::sweep;
+use crate::types::{
+    ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RequestNumber, Sequence, Term, Ticket, Wall,
+};
 
 /// Mostly small numbers, so that messages fit the replica's state; sometimes the largest ones.
 fn number(rng: &mut Rng) -> u64 {
@@ -159,51 +162,48 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
     })
 }
 
-/// Runs of 300 arbitrary inputs, signatures not looked at: more than any liar may do. A replica may halt, but it never
-/// panics, its log stays a log, and it holds no more than its bounds.
+/// Each run passes 300 arbitrary inputs without verifying signatures, which is more than a liar can do. A replica may
+/// halt. It never panics, its log has no gap, and it keeps its bounds.
 #[test]
 fn no_sequence_of_messages_panics_or_fills_the_memory() {
     let mut halted = 0;
-    for seed in 0..2_000 {
+    for seed in sweep::seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);
-        let mut cluster = Cluster::new(4, seed);
+        let mut alone = Alone::new(2);
         for _ in 0..300 {
-            let before = cluster.sent;
-            match rng.below(8) {
-                0 => {
-                    if let Some(input) = input(&mut rng) {
-                        cluster.step_alone(n(2), input);
-                    }
-                }
+            let input = match rng.below(8) {
+                0 => input(&mut rng),
                 1 => {
-                    cluster.now += 400_000;
-                    cluster.step_alone(n(2), Input::DeadlineReached);
+                    let later = alone.now.mono.0 + 400_000;
+                    (alone.now.mono, alone.now.wall) = (Mono(later), Wall(later));
+                    Some(Input::DeadlineReached)
                 }
                 _ => {
                     let from = node(&mut rng);
-                    let message = message(&mut rng, from);
-                    let mut claims = Vec::new();
-                    crate::protocol::Protocol::claims(&cluster.node(2).replica, from, &message, &mut claims);
+                    let (message, mut claims) = (message(&mut rng, from), Vec::new());
+                    alone.replica.claims(from, &message, &mut claims);
                     assert!(claims.len() < 400, "seed {seed}: claims are bounded");
-                    cluster.step_alone(n(2), Input::Receive { from, message });
+                    Some(Input::Receive { from, message })
                 }
-            }
-            assert!(cluster.sent - before <= 600, "seed {seed}: one input has few effects");
-            if cluster.node(2).broken.is_some() {
+            };
+            let Some(effects) = input.map(|input| alone.step(input)) else { continue };
+            let sent = effects.as_slice().iter().filter(|effect| matches!(effect, Effect::Send { .. })).count();
+            assert!(sent <= 600, "seed {seed}: one input has few effects");
+            if effects.as_slice().iter().any(|effect| matches!(effect, Effect::Broken(_))) {
                 halted += 1;
                 break;
             }
         }
-        let (slots, changes, words) = cluster.node(2).replica.held();
+        let (slots, changes, words) = alone.replica.held();
         assert!(slots <= 16 + 4 && changes <= 4 && words <= 4 * 4, "seed {seed}: {slots} {changes} {words}");
-        let log = cluster.node(2).replica.log();
+        let log = alone.replica.log();
         let indexes = log.iter().zip(log.base().index.0 + 1..);
         assert!(indexes.into_iter().all(|(entry, index)| entry.index.0 == index), "seed {seed}");
     }
     assert!(halted < 1_000, "most runs go to their end: {halted} halted");
 }
 
-/// Everything that is said survives the wire.
+/// Every message survives both encodings.
 #[test]
 fn each_message_comes_back_from_bytes() {
     let mut rng = Rng::new(1, 1);

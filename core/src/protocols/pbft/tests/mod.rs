@@ -1,4 +1,4 @@
-//! Does the replica do what the paper says?
+//! Tests of PBFT: the claims of the paper, each rule on and off, and random runs.
 
 mod arbitrary;
 mod cluster;

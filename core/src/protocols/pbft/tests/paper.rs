@@ -3,16 +3,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::cluster::{Cluster, n, settings};
+use super::cluster::{Cluster, n};
 use crate::crypto::{Identity, Signature, Signer, Statement};
-use crate::membership::Membership;
-use crate::protocol::{Effect, Effects, Input, Outcome, Protocol as _};
-use crate::protocols::pbft::{Event, HardState, Pbft, Phase};
+use crate::executor::testing::Journal;
+use crate::executor::{Executor, Output};
+use crate::protocol::{Input, Outcome, Protocol as _};
+use crate::protocols::pbft::{Event, Pbft, Phase};
 use crate::replica::Signers;
 use crate::replica::testing::{TestSigner, bundle};
-use crate::rules::Switches;
-use crate::storage::{DiskImage, Format};
-use crate::types::{LogIndex, Mono, NodeId, Now, Wall};
+use crate::types::{LogIndex, NodeId};
 
 /// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
 /// executed", and §4.1: the client waits for f+1 replies.
@@ -24,13 +23,11 @@ fn requests_are_executed_in_one_order_and_answered_by_all() {
         cluster.run(3);
     }
     assert!(cluster.run_until(1_000, Cluster::all_done), "executed: {}", cluster.executed(1));
-    cluster.run(100);
-    cluster.assert_agreement();
-    assert_eq!(cluster.states().len(), 1);
+    cluster.settle(100);
     assert_eq!((1..=4).map(|node| cluster.view(node)).collect::<Vec<_>>(), [0; 4]);
 }
 
-/// §4.4: a silent primary costs a view, and nothing that was asked.
+/// §4.4: a silent primary costs one view and no request.
 #[test]
 fn a_silent_primary_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
@@ -50,7 +47,7 @@ fn a_batch_takes_twice_n_times_n_minus_one_messages() {
         let mut cluster = Cluster::new(nodes, 1);
         cluster.ask(1, &[1, 2, 3]);
         cluster.run(60);
-        assert_eq!(cluster.sent, expected, "{nodes} replicas");
+        assert_eq!(cluster.sent.len(), expected, "{nodes} replicas");
         assert!((1..=nodes).all(|node| cluster.executed(node) == 1));
     }
 }
@@ -94,7 +91,7 @@ fn each_replica_signs_two_statements_a_batch_and_one_reply_a_request() {
     }
 }
 
-/// Who waits for nothing says seldom where it stands, and nothing else.
+/// An idle replica sends only rare status reports.
 #[test]
 fn an_idle_cluster_is_quiet() {
     let mut cluster = Cluster::new(4, 1);
@@ -103,13 +100,13 @@ fn an_idle_cluster_is_quiet() {
         cluster.run(20);
     }
     cluster.run(1_000);
-    let before = cluster.sent;
+    cluster.sent.clear();
     cluster.run(10_000);
-    assert!(cluster.sent - before <= 12 * 21, "{} messages in ten seconds", cluster.sent - before);
+    assert!(cluster.sent.len() <= 12 * 21, "{} messages in ten seconds", cluster.sent.len());
     assert_eq!(cluster.view(1), 0);
 }
 
-/// §4.3: what a stable checkpoint covers is forgotten, in memory and on the disk.
+/// §4.3: a stable checkpoint discards the entries that it covers, in memory and on disk.
 #[test]
 fn checkpoints_keep_the_log_and_the_store_short() {
     let mut cluster = Cluster::new(4, 1);
@@ -117,10 +114,10 @@ fn checkpoints_keep_the_log_and_the_store_short() {
         cluster.ask(1, &[number]);
         cluster.run(8);
     }
-    assert!(cluster.run_until(1_000, Cluster::all_done));
+    cluster.wait_for(1_000, Cluster::all_done);
     cluster.run(100);
     for node in 1..=4 {
-        let (replica, image) = (&cluster.node(node).replica, &cluster.node(node).image);
+        let (replica, image) = (cluster.replica(node), cluster.node(node).disk());
         assert!(replica.log().iter().count() < 16, "the log of {node}");
         assert!(image.hard.slots.len() < 16 && image.log.len() < 16, "the store of {node}");
         assert_eq!(image.snapshot.as_ref().map(|snapshot| snapshot.meta.index), Some(image.base.index));
@@ -128,7 +125,7 @@ fn checkpoints_keep_the_log_and_the_store_short() {
     cluster.assert_agreement();
 }
 
-/// A replica that was away while all others forgot what it lacks gets the proven state, in chunks.
+/// The others have discarded the entries that a replica lacks, so it fetches a proven state in chunks.
 #[test]
 fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
     let mut cluster = Cluster::new(4, 1);
@@ -137,57 +134,26 @@ fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
         cluster.ask(1, &[number]);
         cluster.run(8);
     }
-    assert!(cluster.run_until(1_000, Cluster::all_done));
+    cluster.wait_for(1_000, Cluster::all_done);
     cluster.restart(4);
-    cluster.run(2_000);
+    cluster.settle(2_000);
     assert!(cluster.noted(4, |event| matches!(event, Event::Transferred { .. })));
-    assert_eq!((cluster.executed(4), cluster.states().len()), (cluster.executed(1), 1));
-    assert_eq!(cluster.node(4).replica.replica().phase, Phase::Normal);
-    cluster.assert_agreement();
+    assert_eq!(cluster.executed(4), cluster.executed(1));
+    assert_eq!(cluster.replica(4).replica().phase, Phase::Normal);
 }
 
-/// An immediate executor reports only results and snapshots, and the replica restarts from what it wrote.
+/// An immediate executor reports only results and snapshots. The replica can restart from its writes.
 #[test]
 fn an_immediate_executor_needs_no_reports() {
-    let config = Cluster::with(settings(1), Switches::all_on(), 1).config;
-    let format = Arc::new(Format { cluster: 1, node: n(1), members: Membership::of(vec![n(1)]) });
-    let mut image = DiskImage::<HardState> { format: Some(format), ..DiskImage::empty() };
-    let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
-    let mut replica = Pbft::recover(&config, n(1), &image, 0, now);
-    let mut answered = Vec::new();
+    let cluster = Cluster::new(1, 1);
+    let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
+    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, Journal::default(), 0, now);
     for number in 1..=9 {
-        let mut out = Effects::immediate();
-        replica.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), &mut out);
-        let effects: Vec<_> = out.drain().collect();
-        assert!(!effects.iter().any(|effect| matches!(effect, Effect::Broken(_))));
-        let applied = effects.iter().find_map(|effect| match effect {
-            Effect::Apply { through, .. } => Some(*through),
-            _ => None,
-        });
-        let through = applied.expect("applied at once");
-        assert_eq!(through, LogIndex(number));
-        let snapshot = effects.iter().any(|effect| matches!(effect, Effect::Snapshot { .. }));
-        assert_eq!(snapshot, number % 4 == 0);
-        if snapshot {
-            let (digest, data) = (crate::types::Digest(number), bytes::Bytes::from_static(b"state"));
-            replica.step(now, Input::snapshot_taken(through, digest, data), &mut out);
-        }
-        let entry = replica.log().get(through).cloned();
-        let (client, number) = (crate::types::ClientId(1), crate::types::RequestNumber(number));
-        assert_eq!(entry.map(|entry| entry.number), (through.0 % 4 != 0).then_some(number), "or it is in the snapshot");
-        let results = vec![crate::protocol::Applied { index: through, client, number, result: bytes::Bytes::new() }];
-        replica.step(now, Input::Applied { through, results }, &mut out);
-        for effect in effects.iter().chain(out.as_slice()) {
-            if let Effect::Write(write) = effect {
-                image.apply(write).expect("a write continues the log");
-            }
-        }
-        answered.extend(out.drain().filter(|effect| {
-            matches!(effect, Effect::Answer { outcome: Outcome::Replied(reply), .. } if reply.index == through)
-        }));
+        let mut outputs = Vec::new();
+        node.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), |output| outputs.push(output)).unwrap();
+        assert!(matches!(&outputs[..], [Output::Answer(.., Outcome::Replied(reply))] if reply.index.0 == number));
+        assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
     }
-    assert_eq!(answered.len(), 9);
-    assert_eq!(replica.log().base().index, LogIndex(8));
-    let again = Pbft::recover(&config, n(1), &image, 0, now);
-    assert_eq!((again.executed(), again.log()), (replica.executed(), replica.log()));
+    let again = Pbft::recover(&cluster.config, n(1), node.image(), 0, now);
+    assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
 }

@@ -1,45 +1,16 @@
-//! Random runs: whatever the network, the disks and crashes do, replicas agree; and once it is calm, all is done.
+//! Random runs: replicas agree under faults of network, disks and processes, and are live once the faults end.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, settings};
+use crate::protocols::pbft::Config;
+use crate::replica::testing::{RealKeys, claims};
+use crate::rules::Switches;
 
-/// One run under loss, delay, reordering, duplicates, cuts, crashes and slow disks; then calm.
-pub(super) fn rough_run(cluster: &mut Cluster, nodes: u32, rounds: u64) {
-    cluster.storm(rounds);
-    calm_down(cluster, nodes);
-}
-
-/// The network calms, everybody is up: all that was asked is done, and all states are alike.
-pub(super) fn calm_down(cluster: &mut Cluster, nodes: u32) {
-    cluster.clear_up();
-    let patience = cluster.patience();
-    let done = cluster.run_until(patience, Cluster::all_done);
-    cluster.assert_agreement();
-    assert!(done, "not all was answered after calm: {}", describe(cluster, nodes));
-    // What replicas ask for themselves may come behind the last answer, and whoever waits for nothing hears of it only
-    // when the others say where they stand.
-    cluster.run(1_500);
-    let alike = cluster.run_until(patience, |cluster| cluster.states().len() == 1);
-    cluster.assert_agreement();
-    assert!(alike, "states differ: {}", describe(cluster, nodes));
-}
-
-pub(super) fn describe(cluster: &Cluster, nodes: u32) -> String {
-    let of = |node| format!("{node}: {:?}\n", cluster.node(node).replica.replica());
-    (1..=nodes).map(of).collect()
-}
-
-/// Runs that never got anywhere interesting would prove nothing: all that can happen without liars does.
+/// The runs must reach every kind of event that needs no liar.
 #[test]
 fn four_replicas_agree_and_are_live_after_calm() {
-    let mut seen = BTreeSet::new();
-    for seed in 0..300 {
-        let mut cluster = Cluster::new(4, seed);
-        rough_run(&mut cluster, 4, 30);
-        seen.append(&mut cluster.seen);
-    }
-    for kind in [
+    let kinds = [
         "Recovered",
         "RequestsRelayed",
         "CaughtUp",
@@ -50,23 +21,17 @@ fn four_replicas_agree_and_are_live_after_calm() {
         "TransferBegan",
         "Transferred",
         "AskedForMissing",
-    ] {
-        assert!(seen.contains(kind), "no run has {kind}: {seen:?}");
-    }
+    ];
+    claims::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_agree_and_are_live_after_calm() {
-    for seed in 0..100 {
-        let mut cluster = Cluster::new(7, seed);
-        rough_run(&mut cluster, 7, 30);
-    }
+    claims::rough_runs(100, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
 fn so_do_replicas_with_real_signatures() {
-    for seed in 0..2 {
-        let mut cluster = Cluster::real(4, seed);
-        rough_run(&mut cluster, 4, 10);
-    }
+    let config = Config::new(settings(4), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
+    claims::rough_runs(2, 10, |seed| Cluster::of(4, seed, config.clone()).with_real_keys(), &[]);
 }

@@ -1,25 +1,21 @@
-//! Each guard of safety: what holds with it, and breaks without it.
+//! Each safety rule: the replicas agree with it, and disagree without it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::cluster::{Cluster, Tamper, n, settings};
-use crate::crypto::{Domain, Hash256, Identity, Signature, Signer as _, Statement};
+use super::cluster::{Cluster, Tamper, n, settings, switched};
+use crate::crypto::{Domain, Hash256};
 use crate::protocols::pbft::{Event, Message, NewView, PrePrepare, Subject, Value, Vote};
 use crate::replica::Batch;
-use crate::replica::testing::TestSigner;
-use crate::rules::{Rule, Switches};
+use crate::replica::testing::{claims, sign};
+use crate::rules::Rule;
 use crate::types::{NodeId, Sequence, Span, Term, Wall};
 
-fn domain() -> Domain {
+pub(super) fn domain() -> Domain {
     settings(4).domain()
 }
 
-fn sign(by: NodeId, statement: &Statement) -> Signature {
-    TestSigner(Identity::Node(by)).sign(statement)
-}
-
-/// The same requests with another log time: another value for the same number, as a lying primary makes it.
+/// A lying primary's second value for the same number: the same requests with another log time.
 pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
     let time = of.value.batch().log_time().map(|time| Wall(time.0 + 1));
     let value = Value::new(of.value.origin(), Batch::new(time, of.value.batch().bundles().to_vec()));
@@ -27,8 +23,8 @@ pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
     PrePrepare { value: Arc::new(value), signature: sign(primary, &subject.pre_prepare(&domain())), ..of.clone() }
 }
 
-/// Replica 1 lies as primary: those in `second` get another batch under the same number, and commits to match.
-pub(super) fn equivocates(second: &'static [u32]) -> Tamper {
+/// Primary 1 lies. The replicas in `second` get another batch under the same number, and matching commits.
+fn equivocates(second: &'static [u32]) -> Tamper {
     let mut others: BTreeMap<Hash256, Hash256> = BTreeMap::new();
     Box::new(move |from, to, message| {
         if from != n(1) || !second.contains(&to.0) {
@@ -53,40 +49,33 @@ fn commit(by: NodeId, subject: Subject) -> Message {
     Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain())) })
 }
 
-/// Makes replica 1 a liar with this script and has a client ask. Returns whether honest replicas agree.
-fn agree_with(mut cluster: Cluster, liar: u32, tamper: Tamper, millis: u64) -> bool {
-    cluster.liars.insert(n(liar));
-    cluster.tamper = Some(tamper);
-    cluster.ask(1, &[1]);
-    cluster.run(millis);
-    let broken = cluster.nodes.values().any(|node| node.broken.is_some());
-    cluster.contradictions.is_empty() && !broken
-}
-
-/// `rule` off breaks agreement under this script, and on it holds.
-fn breaks_without(rule: Rule, liar: u32, millis: u64, tamper: impl Fn() -> Tamper) {
-    let off = Switches::all_on().without(rule);
-    assert!(agree_with(Cluster::new(4, 1), liar, tamper(), millis), "{}: holds with it", rule.name());
-    assert!(!agree_with(Cluster::with(settings(4), off, 1), liar, tamper(), millis), "{}: breaks without", rule.name());
+/// A client asks once while `tamper` changes the messages. The checks ignore `liar`.
+fn breaks_without(rule: Rule, liar: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
+    claims::breaks_without(rule, |cluster: &mut Cluster| {
+        cluster.liars.extend(liar.map(n));
+        cluster.tamper = Some(tamper());
+        cluster.ask(1, &[1]);
+        cluster.run(millis);
+    });
 }
 
 /// §4.2: any two quorums share an honest replica.
 #[test]
 fn quorums_that_share_no_honest_replica_let_a_lying_primary_split_the_others() {
-    breaks_without(Rule::PbftQuorum, 1, 1_000, || equivocates(&[3, 4]));
+    breaks_without(Rule::PbftQuorum, Some(1), 1_000, || equivocates(&[3, 4]));
 }
 
 /// Trap 29. §4.2: prepares and commits "match the pre-prepare": same view, number and digest.
 #[test]
 fn votes_for_another_batch_are_not_counted() {
-    breaks_without(Rule::PbftVotesMatchDigest, 1, 1_000, || equivocates(&[3, 4]));
+    breaks_without(Rule::PbftVotesMatchDigest, Some(1), 1_000, || equivocates(&[3, 4]));
 }
 
 /// §4.2: "it has not accepted a pre-prepare message for view v and sequence number n containing a different digest".
 #[test]
 fn a_backup_accepts_one_batch_for_a_number() {
-    breaks_without(Rule::PbftOneDigestPerSlot, 1, 1_000, || {
-        // Replica 3 gets both, one after the other; replica 2 hears of the first alone, replica 4 of the second.
+    breaks_without(Rule::PbftOneDigestPerSlot, Some(1), 1_000, || {
+        // Replica 2 gets the first batch, replica 4 the second, and replica 3 both in turn.
         let mut first: Option<PrePrepare> = None;
         let mut second: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
@@ -122,7 +111,7 @@ fn a_backup_accepts_one_batch_for_a_number() {
     });
 }
 
-/// Only replica 1 hears commits, and then nobody hears from it: what it has committed must not be lost.
+/// Only replica 1 receives commits, and is then cut off. The batch that it has committed must survive.
 fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Tamper {
     let mut commits = 0;
     Box::new(move |from, to, message| {
@@ -134,10 +123,10 @@ fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Ta
     })
 }
 
-/// Trap 29: a commit before prepared proves nothing to the next view.
+/// Trap 29: a commit without a prepared certificate proves nothing to the next view.
 #[test]
 fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
-    breaks_without(Rule::PbftCommitAfterPrepared, 9, 3_000, || {
+    breaks_without(Rule::PbftCommitAfterPrepared, None, 3_000, || {
         let lost = |message: &Message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0));
         commits_reach_one_alone(lost)
     });
@@ -146,13 +135,13 @@ fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
 /// §4.4: 𝒫 holds a proof of each request that was prepared.
 #[test]
 fn a_view_change_without_what_was_prepared_loses_what_is_committed() {
-    breaks_without(Rule::PbftViewChangeKeepsPrepared, 9, 3_000, || commits_reach_one_alone(|_| false));
+    breaks_without(Rule::PbftViewChangeKeepsPrepared, None, 3_000, || commits_reach_one_alone(|_| false));
 }
 
 /// Trap 28. §4.4: backups verify 𝒪 "by performing a computation similar to the one used by the primary".
 #[test]
 fn a_new_view_that_leaves_out_what_is_prepared_is_refused() {
-    breaks_without(Rule::PbftNewViewFollows, 2, 4_000, || {
+    breaks_without(Rule::PbftNewViewFollows, Some(2), 4_000, || {
         let mut isolates = commits_reach_one_alone(|_| false);
         let mut first: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
@@ -182,17 +171,16 @@ fn a_new_view_that_leaves_out_what_is_prepared_is_refused() {
     });
 }
 
-/// A disk that takes ten seconds from here on.
+/// From now on every write takes ten seconds.
 fn slow_disks(cluster: &mut Cluster) {
     cluster.network.sync = (10_000_000, 11_000_000);
 }
 
-/// What a primary orders is durable before it is said.
+/// A pre-prepare is durable before it leaves.
 #[test]
 fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
     for on in [true, false] {
-        let rule = Rule::PbftPersistBeforePrepare;
-        let mut cluster = if on { Cluster::new(4, 1) } else { Cluster::without(4, 1, rule) };
+        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforePrepare, on));
         slow_disks(&mut cluster);
         cluster.ask(1, &[1]);
         cluster.run(50);
@@ -208,15 +196,14 @@ fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
 #[test]
 fn restarted_replicas_still_know_what_their_commits_have_committed() {
     for on in [true, false] {
-        let rule = Rule::PbftPersistBeforeCommit;
-        let mut cluster = if on { Cluster::new(4, 1) } else { Cluster::without(4, 1, rule) };
+        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.tamper = Some(commits_reach_one_alone(|_| false));
         cluster.ask(1, &[1]);
-        // All have accepted; of what follows nothing is durable but at replica 1.
+        // All replicas store the pre-prepare. Only replica 1 stores anything after it.
         let accepted = |cluster: &Cluster, node: u32| {
-            cluster.noted(node, |event| matches!(event, Event::Prepared { .. })) && !cluster.has_unsynced(1)
+            cluster.noted(node, |event| matches!(event, Event::Prepared { .. })) && cluster.node(1).writing().is_none()
         };
-        cluster.slow = [2, 3, 4].map(n).into_iter().collect();
+        cluster.slow = [2, 3, 4].map(n).into();
         cluster.slow_after_first_write = true;
         cluster.run_until(40, |cluster| (1..=4).all(|node| accepted(cluster, node)));
         cluster.run(20);
@@ -225,11 +212,9 @@ fn restarted_replicas_still_know_what_their_commits_have_committed() {
             cluster.crash_and_lose(node);
         }
         cluster.slow.clear();
-        // Replica 1 is cut off, and the others do not prepare in that view once more.
-        cluster.tamper = Some(Box::new(|from, to, message| {
-            let again = matches!(&message, Message::Prepare(vote) if vote.subject.view == Term(0));
-            if from == n(1) || to == n(1) || again { vec![] } else { vec![message] }
-        }));
+        // Replica 1 is cut off, and the others cannot prepare in that view again.
+        cluster.cut_off(&[1]);
+        cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
         for node in [2, 3, 4] {
             cluster.restart(node);
         }
@@ -238,18 +223,14 @@ fn restarted_replicas_still_know_what_their_commits_have_committed() {
     }
 }
 
-/// Its own commit is one of the quorum's: what it would forget in a crash it may not count either.
+/// A replica's own commit counts towards the quorum only when a crash can no longer undo it.
 #[test]
 fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
     for on in [true, false] {
-        let rule = Rule::PbftPersistBeforeCommit;
-        let mut cluster = if on { Cluster::new(4, 1) } else { Cluster::without(4, 1, rule) };
+        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.slow = [n(2)].into();
         // Replica 2 hears the commits of two others.
-        cluster.tamper = Some(Box::new(|from, to, message| match message {
-            Message::Commit(_) if (from, to) == (n(4), n(2)) => vec![],
-            message => vec![message],
-        }));
+        cluster.lose(|from, to, message| (from, to) == (n(4), n(2)) && matches!(message, Message::Commit(_)));
         cluster.ask(1, &[1]);
         cluster.run(50);
         assert!(cluster.executed(1) > 0, "a quorum has committed");
@@ -260,13 +241,12 @@ fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
     }
 }
 
-/// That a replica has left a view is durable before anybody hears it: in the view that it left it would otherwise help
-/// to commit what the new one has not seen.
+/// A view change is durable before it leaves. Otherwise a restarted replica could help the old view to commit a batch
+/// that the new view has not seen.
 #[test]
 fn a_view_change_leaves_once_it_is_durable() {
     for on in [true, false] {
-        let rule = Rule::PbftPersistBeforeViewChange;
-        let mut cluster = if on { Cluster::new(4, 1) } else { Cluster::without(4, 1, rule) };
+        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeViewChange, on));
         cluster.crash(1);
         cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
         slow_disks(&mut cluster);
@@ -280,20 +260,18 @@ fn a_view_change_leaves_once_it_is_durable() {
     }
 }
 
-/// A fetched snapshot is what a quorum has proven, whoever sends it.
+/// A fetched snapshot must match the checkpoint that a quorum has signed.
 #[test]
 fn a_forged_snapshot_is_thrown_away() {
     for on in [true, false] {
-        let rules = Switches::all_on();
-        let rules = if on { rules } else { rules.without(Rule::PbftSnapshotMatchesProof) };
-        let mut cluster = Cluster::with(settings(4), rules, 1);
+        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftSnapshotMatchesProof, on));
         cluster.liars.insert(n(1));
         cluster.crash(4);
         for number in 1..=30 {
             cluster.ask(1, &[number]);
             cluster.run(10);
         }
-        assert!(cluster.run_until(1_000, Cluster::all_done));
+        cluster.wait_for(1_000, Cluster::all_done);
         cluster.tamper = Some(Box::new(|from, _, message| match message {
             Message::Stable(_) if from != n(1) => vec![],
             Message::Chunk(mut chunk) if from == n(1) => {
@@ -306,8 +284,7 @@ fn a_forged_snapshot_is_thrown_away() {
         cluster.restart(4);
         cluster.run(3_000);
         assert_eq!(cluster.noted(4, |event| matches!(event, Event::TransferSpoilt { .. })), on);
-        assert_eq!(cluster.states().len() == 1, on);
-        cluster.assert_agreement();
+        assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
     }
 }
 
@@ -327,8 +304,8 @@ fn a_primary_that_stamps_the_future_is_left() {
         message => vec![message],
     }));
     cluster.ask(1, &[1]);
-    assert!(cluster.run_until(3_000, Cluster::all_done));
+    cluster.wait_for(3_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
-    assert!(cluster.node(2).replica.log().iter().all(|entry| entry.log_time < Wall(10_000_000)));
+    assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < Wall(10_000_000)));
     cluster.assert_agreement();
 }

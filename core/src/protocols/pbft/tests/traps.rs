@@ -1,20 +1,14 @@
-//! Bugs that others have shipped (traps 27 to 31), as far as `safety` and `liveness` do not show them.
+//! Bugs that other systems have shipped (traps 27 to 31). `safety` and `liveness` cover the rest of them.
 
 use std::sync::Arc;
 
-use super::cluster::{Cluster, n, settings};
-use crate::crypto::{Hash256, Identity, Signature, Signer as _};
-use crate::membership::Membership;
-use crate::protocol::{Effect, Effects, Input, Protocol as _};
-use crate::protocols::pbft::{
-    Event, HardState, Message, Pbft, PrePrepare, Prepared, Stable, Subject, Value, ViewChange, Vote, follows,
-};
+use super::cluster::{Alone, Cluster, n, settings};
+use crate::crypto::{Hash256, Signature};
+use crate::protocols::pbft::{Event, Message, PrePrepare, Prepared, Stable, Subject, Value, ViewChange, Vote, follows};
 use crate::quorum::Byzantine;
-use crate::replica::testing::TestSigner;
+use crate::replica::testing::sign;
 use crate::replica::{Batch, Certificate, Checkpoint, StableCheckpoint};
-use crate::rules::Switches;
-use crate::storage::DiskImage;
-use crate::types::{Digest, LogIndex, Mono, NodeId, Now, Sequence, Term, Wall};
+use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
 fn quorum() -> Byzantine {
     Byzantine::of(&[1, 2, 3, 4].map(NodeId), false)
@@ -97,67 +91,36 @@ fn a_view_change_with_one_proof_that_is_none_is_refused() {
 #[test]
 fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     let mut cluster = Cluster::new(4, 1);
-    // Replica 4 hears of no checkpoint: its window stays where it is until it asks.
-    cluster.tamper = Some(Box::new(|_, to, message| match message {
-        Message::Checkpoint(_) if to == n(4) => vec![],
-        message => vec![message],
-    }));
+    // Replica 4 gets no checkpoint votes, so its window moves only when it asks.
+    cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::Checkpoint(_)));
     for number in 1..=40 {
         cluster.ask(1, &[number]);
         cluster.run(8);
     }
-    assert!(cluster.run_until(2_000, Cluster::all_done));
+    cluster.wait_for(2_000, Cluster::all_done);
     cluster.run(1_500);
     assert_eq!(cluster.executed(4), cluster.executed(1));
     assert_eq!(cluster.view(4), 0);
     cluster.assert_agreement();
 }
 
-/// Trap 28: what was ordered and not prepared comes to nothing with its view. It is ordered again in the next one, and the
-/// client, which has asked all once, need not ask again.
+/// Trap 28: a batch that was not prepared ends with its view. The next view orders its requests again, and the client
+/// need not repeat them.
 #[test]
 fn what_was_ordered_and_not_prepared_is_ordered_again_in_the_next_view() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.clients_retry = false;
-    cluster.tamper = Some(Box::new(|_, _, message| match message {
-        Message::Prepare(vote) if vote.subject.view == Term(0) => vec![],
-        message => vec![message],
-    }));
+    cluster.retry_ms = None;
+    cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
     cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(60);
     assert!((2..=4).all(|node| cluster.noted(node, |event| matches!(event, Event::PrePrepareAccepted { .. }))));
     assert!(!(1..=4).any(|node| cluster.noted(node, |event| matches!(event, Event::Prepared { .. }))));
-    assert!(cluster.run_until(5_000, Cluster::all_done));
+    cluster.wait_for(5_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
     cluster.assert_agreement();
 }
 
-/// A replica that the test speaks to directly.
-struct Alone {
-    replica: Pbft<Switches>,
-    now: Now,
-}
-
-impl Alone {
-    fn new(node: u32) -> Self {
-        let cluster = Cluster::new(4, 1);
-        let now = Now { mono: Mono(1_000_000), wall: Wall(1_000_000) };
-        let image = DiskImage::<HardState>::formatted(1, n(node), Membership::of(settings(4).voters));
-        Self { replica: Pbft::recover(&cluster.config, n(node), &image, 0, now), now }
-    }
-
-    fn hear(&mut self, from: u32, message: Message) -> Vec<Event> {
-        let mut out = Effects::listening();
-        self.replica.step(self.now, Input::Receive { from: n(from), message }, &mut out);
-        let events = out.drain().filter_map(|effect| match effect {
-            Effect::Note(crate::replica::Note::Own(event)) => Some(event),
-            _ => None,
-        });
-        events.collect()
-    }
-}
-
-/// What primary 1 of view 0 orders first, in another cluster of the same keys.
+/// The first pre-prepare of view 0.
 fn ordered() -> PrePrepare {
     ordered_at(0, 1)
 }
@@ -168,7 +131,7 @@ fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
     let value = Arc::new(Value::new(view, Batch::new(Some(Wall(1_000_000)), Vec::new())));
     let subject = Subject { view, sequence, hash: value.hash() };
     let primary = n(1 + u32::try_from(view.0 % 4).expect("below four"));
-    let signature = TestSigner(Identity::Node(primary)).sign(&subject.pre_prepare(&settings(4).domain()));
+    let signature = sign(primary, &subject.pre_prepare(&settings(4).domain()));
     PrePrepare { view, sequence, value, signature }
 }
 
@@ -180,8 +143,7 @@ fn accepted(events: &[Event]) -> Vec<u64> {
     accepted.collect()
 }
 
-/// Trap 27: the primary moves its window first. What it orders there waits here for the next checkpoint, as far as that
-/// one opens the window.
+/// Trap 27: the primary moves its window first. A backup keeps the pre-prepares that its next checkpoint will admit.
 #[test]
 fn what_the_next_checkpoint_opens_is_kept_until_then() {
     let mut replica = Alone::new(2);
@@ -196,7 +158,7 @@ fn what_the_next_checkpoint_opens_is_kept_until_then() {
     assert_eq!(accepted(&replica.hear(3, Message::Stable(Box::new(proof)))), [17, 18, 19, 20]);
 }
 
-/// What a new primary orders may overtake its new view; whoever is primary later still cannot displace it.
+/// A pre-prepare may overtake its new view. The primary of a later view cannot displace it.
 #[test]
 fn of_early_pre_prepares_that_of_the_next_view_is_kept() {
     let mut replica = Alone::new(4);
@@ -218,7 +180,7 @@ fn is_committed(events: &[Event]) -> bool {
     events.iter().any(|event| matches!(event, Event::Committed { .. }))
 }
 
-/// Trap 29: the primary has prepared by its pre-prepare; its prepare on top of it counts nothing.
+/// Trap 29: the pre-prepare is the primary's vote. A prepare from the primary adds nothing.
 #[test]
 fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     let (mut replica, said) = (Alone::new(2), ordered());
@@ -249,23 +211,23 @@ fn a_request_that_is_ordered_twice_is_executed_once() {
     let mut cluster = Cluster::new(4, 1);
     cluster.ask(1, &[1]);
     cluster.ask(1, &[2]);
-    assert!(cluster.run_until(1_000, Cluster::all_done));
-    let before = cluster.belief(1, 2).expect("answered").result.clone();
+    cluster.wait_for(1_000, Cluster::all_done);
+    let result = |cluster: &Cluster| cluster.believed().swap_remove(1).result;
+    let before = result(&cluster);
     let applied = cluster.applied.len();
-    // Their memory of replies goes with the process; the sessions stay.
+    // A restart loses the cached replies and keeps the sessions.
     (1..=4).for_each(|node| cluster.restart(node));
     cluster.crash(1);
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[2]);
     cluster.ask_at(&[2, 3, 4].map(n), 1, &[3]);
-    assert!(cluster.run_until(5_000, Cluster::all_done));
-    let after = cluster.belief(1, 2).expect("answered again");
-    assert_eq!(after.result, before, "the same result");
+    cluster.wait_for(5_000, Cluster::all_done);
+    assert_eq!(result(&cluster), before, "request 2 has the same result");
     assert!(cluster.applied.len() > applied);
     cluster.assert_agreement();
 }
 
-/// A replica that has forgotten its replies waits for a request that all others remember: it is ordered anew, and
-/// nobody leaves the view for it.
+/// A restarted replica waits for a request that the others have answered. The primary orders it again, and no replica
+/// leaves the view.
 #[test]
 fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
     let mut cluster = Cluster::new(4, 1);
@@ -276,19 +238,19 @@ fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
     cluster.run(200);
     cluster.restart(4);
     cluster.run(200);
-    cluster.clients_retry = false;
+    cluster.retry_ms = None;
     let before = cluster.executed(1);
     let old = cluster.bundle(1, &[2]);
     cluster.request(n(4), &old);
     cluster.run(50);
-    assert_eq!(cluster.node(4).replica.replica().waiting, 1);
+    assert_eq!(cluster.replica(4).replica().waiting, 1);
     cluster.run(1_000);
-    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
+    assert_eq!(cluster.replica(4).replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4), cluster.executed(1) - before], [0, 0, 1]);
     cluster.assert_agreement();
 }
 
-/// That goes for a busy cluster too: what others are served is no answer to this request.
+/// The same holds in a busy cluster: progress on other requests does not answer this one.
 #[test]
 fn nor_does_it_cost_one_while_others_are_served() {
     let mut cluster = Cluster::new(4, 1);
@@ -297,45 +259,45 @@ fn nor_does_it_cost_one_while_others_are_served() {
     cluster.run(200);
     cluster.restart(4);
     cluster.run(200);
-    cluster.clients_retry = false;
+    cluster.retry_ms = None;
     let old = cluster.bundle(1, &[1]);
     cluster.request(n(4), &old);
     for number in 2..=40 {
         cluster.ask(2, &[number]);
         cluster.run(25);
     }
-    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
+    assert_eq!(cluster.replica(4).replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4)], [0, 0]);
     cluster.assert_agreement();
 }
 
-/// A client's request reaches a replica after the others have had it executed there: its answer waits for the disk, and
-/// nothing for the primary.
+/// A request reaches a replica that has already executed it. Its answer waits for the disk, and no timer waits for the
+/// primary.
 #[test]
 fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.clients_retry = false;
+    cluster.retry_ms = None;
     cluster.slow.insert(n(4));
     cluster.ask(1, &[1]);
     cluster.run(100);
     assert_eq!(cluster.executed(4), 1);
     let copy = cluster.bundle(1, &[1]);
     cluster.request(n(4), &copy);
-    assert_eq!(cluster.node(4).replica.replica().waiting, 0);
+    assert_eq!(cluster.replica(4).replica().waiting, 0);
 }
 
-/// Trap 30: what clients were told is part of what a checkpoint proves.
+/// Trap 30: a checkpoint covers the results that clients have received.
 #[test]
 fn a_checkpoint_proves_the_results_that_clients_were_told() {
     let mut with = Cluster::new(4, 1);
     with.ask(1, &[1]);
     assert!(with.run_until(1_000, Cluster::all_done));
-    let machine = with.node(1).machine.clone();
+    let machine = with.node(1).machine().clone();
     let forgetful = machine.clone().without_sessions_in_snapshots();
     assert_ne!(Hash256::of(&machine.snapshot()), Hash256::of(&forgetful.snapshot()));
 }
 
-/// Trap 31: nothing of a far view or number is kept.
+/// Trap 31: a replica keeps no message of a far view or number.
 #[test]
 fn messages_of_far_views_and_numbers_take_no_memory() {
     let mut replica = Alone::new(2);

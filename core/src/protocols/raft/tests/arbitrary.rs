@@ -14,6 +14,7 @@ use crate::protocols::raft::{
 };
 use crate::rng::Rng;
 use crate::snapshot::{Base, SnapshotMeta};
+use crate::sweep;
 use crate::types::{Digest, Incarnation, LogIndex, Term, Ticket, Wall};
 
 /// Mostly small numbers, so that messages fit the node's state; sometimes the largest ones.
@@ -136,14 +137,14 @@ fn message(rng: &mut Rng) -> Message {
 #[test]
 fn no_sequence_of_messages_panics_or_leaves_a_gap() {
     let mut halted = 0;
-    for seed in 0..2_000 {
+    for seed in sweep::seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);
         let mut cluster = Cluster::new(3);
         for _ in 0..300 {
             match rng.below(12) {
                 0 if rng.below(4) == 0 => cluster.step(n(1), Input::TakeSnapshot),
                 0 if rng.below(4) == 0 => cluster.step(n(1), Input::Reconfigure(Box::new(change(&mut rng)))),
-                0 if cluster.node(1).protocol.next_deadline().is_some() => cluster.time_out(1),
+                0 if cluster.node(1).protocol().next_deadline().is_some() => cluster.time_out(1),
                 0 => {}
                 1 => drop(cluster.propose(1)),
                 2 => {
@@ -159,12 +160,12 @@ fn no_sequence_of_messages_panics_or_leaves_a_gap() {
             }
             assert!(cluster.network.len() <= 3 * 4 * 64, "seed {seed}: one input has few effects");
             cluster.network.clear();
-            if cluster.node(1).broken.is_some() {
+            if cluster.node(1).broken().is_some() {
                 halted += 1;
                 break;
             }
         }
-        let log = cluster.node(1).protocol.log();
+        let log = cluster.node(1).protocol().log();
         let indexes = log.iter().zip(log.base().index.0 + 1..);
         assert!(indexes.into_iter().all(|(entry, index)| entry.index.0 == index), "seed {seed}");
     }

@@ -1,31 +1,20 @@
-//! A few nodes under the test's hand: messages and writes wait until the test lets them go.
+//! A cluster that the test drives by hand: messages and writes wait until the test releases them.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
 use crate::edge::Edge;
-use crate::entry::{Class, Proposal, Tags};
-use crate::executor::Output;
-use crate::executor::testing::{Journal, Manual, Task};
+use crate::entry::{Class, Proposal};
+use crate::executor::testing::{Journal, TestNode};
 use crate::machine::session::Payload;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Effect, Input, OperatorAnswer, Outcome, Protocol, ReadHow, ReadRequest, Role};
+use crate::protocol::{Input, Outcome, Protocol, ReadHow, ReadRequest, Role};
 use crate::protocols::raft::{Config, Event, HardState, Message, Raft, Rule, Switches};
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Span, Term, Wall};
 
-pub(super) type Node = Manual<Raft<Switches>, Journal, Outputs>;
-
-#[derive(Default)]
-pub(super) struct Outputs {
-    pub(super) answers: Vec<(RequestNumber, Outcome)>,
-    /// What an operator was told.
-    pub(super) operator: Vec<OperatorAnswer>,
-    pub(super) events: Vec<Event>,
-    /// Reads that were answered from the state machine.
-    pub(super) reads: Vec<(RequestNumber, LogIndex, ReadHow)>,
-}
+pub(super) type Node = TestNode<Raft<Switches>, Journal>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Envelope {
@@ -63,11 +52,7 @@ impl Cluster {
     }
 
     pub(super) fn with(nodes: u32, change: impl FnOnce(&mut Config<Switches>)) -> Self {
-        let mut config = Config::new((1..=nodes).map(NodeId).collect(), Switches::all_on());
-        change(&mut config);
-        let first = Membership::of(config.voters.clone());
-        let images = config.voters.iter().map(|node| (*node, DiskImage::formatted(1, *node, first.clone()))).collect();
-        Self::from_images(config, images)
+        Self::with_spares(nodes, nodes, change)
     }
 
     /// A cluster of `voters` nodes, and more up to `nodes` that belong to nothing yet.
@@ -113,14 +98,12 @@ impl Cluster {
     fn start(&mut self, node: NodeId, image: DiskImage<HardState>) {
         self.config.validate().expect("the settings are valid");
         let seed = u64::from(image.incarnation.0 + 1);
-        let mut fresh = Node::start(&self.config, node, image, Journal::default(), seed, self.now);
-        fresh.machine.restored.clear();
-        self.nodes.insert(node, fresh);
+        self.nodes.insert(node, Node::start(&self.config, node, image, Journal::default(), seed, self.now));
     }
 
     /// Crashes a node, with all that is not synced, and starts it again at once.
     pub(super) fn restart(&mut self, node: NodeId) {
-        let image = self.nodes.remove(&node).expect("a member").image.clone();
+        let image = self.nodes.remove(&node).expect("a member").disk().clone();
         self.start(node, image);
     }
 
@@ -143,20 +126,20 @@ impl Cluster {
     }
 
     pub(super) fn role(&self, node: u32) -> Role {
-        self.node(node).protocol.role()
+        self.node(node).protocol().role()
     }
 
     pub(super) fn term(&self, node: u32) -> u64 {
-        self.node(node).protocol.current_term().0
+        self.node(node).protocol().current_term().0
     }
 
     pub(super) fn commit(&self, node: u32) -> u64 {
-        self.node(node).protocol.commit_index().0
+        self.node(node).protocol().commit_index().0
     }
 
     /// The terms of a node's log.
     pub(super) fn terms(&self, node: u32) -> Vec<u64> {
-        self.node(node).protocol.log().iter().map(|entry| entry.term.0).collect()
+        self.node(node).protocol().log().iter().map(|entry| entry.term.0).collect()
     }
 
     pub(super) fn advance(&mut self, span: Span) {
@@ -166,23 +149,16 @@ impl Cluster {
 
     pub(super) fn step(&mut self, node: NodeId, input: Input<Message>) {
         let member = self.nodes.get_mut(&node).expect("a member");
-        member.machine.snapshot_bytes = Some(self.snapshot_bytes);
-        let (mut outputs, mut reports) = (Vec::new(), Vec::new());
-        for effect in member.step(self.now, input).drain() {
-            if let Effect::Read { request, index, how } = &effect {
-                member.test.reads.push((request.number, *index, *how));
-            }
-            match member.execute(effect) {
-                Some(Task::Emit(output)) => outputs.push(output),
-                Some(Task::Report(report @ Input::SnapshotTaken(_))) if self.snapshots_wait => {
-                    self.unfinished = Some((node, report));
-                }
-                Some(Task::Report(report)) => reports.push(report),
-                Some(Task::Sync) | None => {}
+        member.step(self.now, input);
+        let sent = member.outbox.messages.drain(..);
+        self.network.extend(sent.map(|sent| Envelope { from: node, to: sent.to, message: sent.message }));
+        for frozen in std::mem::take(&mut member.outbox.snapshots) {
+            let taken = frozen.make(Journal::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
+            self.unfinished = Some((node, Input::SnapshotTaken(Box::new(taken))));
+            if !self.snapshots_wait {
+                self.finish_snapshot();
             }
         }
-        self.emit(node, outputs);
-        reports.into_iter().for_each(|report| self.step(node, report));
         if !self.slow_disks.contains(&node) {
             self.sync(node);
         }
@@ -194,17 +170,10 @@ impl Cluster {
         self.step(node, report);
     }
 
-    fn emit(&mut self, from: NodeId, outputs: Vec<Output<Raft<Switches>>>) {
-        let seen = &mut self.nodes.get_mut(&from).expect("a member").test;
-        for output in outputs {
-            match output {
-                Output::Send(to, message) => self.network.push_back(Envelope { from, to, message }),
-                Output::Answer(_, _, Outcome::Read { .. }) => {}
-                Output::Answer(_, number, outcome) => seen.answers.push((number, outcome)),
-                Output::Operator(answer) => seen.operator.push(answer),
-                Output::Note(event) => seen.events.push(event),
-            }
-        }
+    /// The answers that a node has given to clients, except the results of reads.
+    pub(super) fn answers(&self, node: u32) -> Vec<(RequestNumber, Outcome)> {
+        let all = self.node(node).outbox.answers.iter().map(|answer| (answer.number, answer.outcome.clone()));
+        all.filter(|(_, outcome)| !matches!(outcome, Outcome::Read { .. })).collect()
     }
 
     /// Makes all writes of a node durable.
@@ -214,33 +183,32 @@ impl Cluster {
 
     /// Makes the oldest pending write of a node durable.
     pub(super) fn sync_one(&mut self, node: NodeId) -> bool {
-        let Some((ticket, released)) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
-        self.emit(node, released);
+        let Some(ticket) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
         self.step(node, Input::Written(ticket));
         true
     }
 
     /// Fires a node's timer.
     pub(super) fn time_out(&mut self, node: u32) {
-        let deadline = self.node(node).protocol.next_deadline().expect("a timer runs");
+        let deadline = self.node(node).protocol().next_deadline().expect("a timer runs");
         self.now.mono = self.now.mono.max(deadline);
         self.step(n(node), Input::DeadlineReached);
     }
 
     /// Lets its timer run out by hand: its clock skips the time that is left.
     pub(super) fn fire(&mut self, node: u32) {
-        let raft = &mut self.nodes.get_mut(&n(node)).expect("a member").protocol;
-        let deadline = raft.next_deadline().expect("a timer runs");
-        raft.clock_skipped(deadline - self.now.mono);
+        let member = self.nodes.get_mut(&n(node)).expect("a member");
+        let left = member.next_deadline().expect("a timer runs") - self.now.mono;
+        member.act(|raft, _| raft.clock_skipped(left));
         self.time_out(node);
     }
 
-    /// Delivers everything, and what follows from it.
+    /// Delivers messages until none is left.
     pub(super) fn deliver(&mut self) {
         self.deliver_where(|_| true);
     }
 
-    /// Delivers what `wanted` picks, and what follows from it that it picks too; loses the rest.
+    /// Delivers the `wanted` messages until none is left, and loses the others.
     pub(super) fn deliver_where(&mut self, wanted: impl Fn(&Envelope) -> bool) {
         while let Some(envelope) = self.network.pop_front() {
             if wanted(&envelope) {
@@ -274,35 +242,27 @@ impl Cluster {
 
     /// Proposes a command that may be answered early, or may not.
     pub(super) fn propose_as(&mut self, node: u32, class: Class) -> RequestNumber {
-        self.number += 1;
-        let number = RequestNumber(self.number);
-        let proposal =
-            Proposal { client: ClientId(1), number, class, tags: Tags::new(), payload: Bytes::from_static(b"x") };
-        self.step(n(node), Input::Propose(vec![proposal]));
-        number
+        self.propose_mixed(node, &[class])
     }
 
-    /// Proposes commands of these lengths in one batch; returns the number of the last one.
+    /// Proposes commands of these lengths in one batch. Returns the number of the last one.
     pub(super) fn propose_batch(&mut self, node: u32, lengths: &[usize]) -> RequestNumber {
-        let batch = lengths.iter().map(|length| {
-            self.number += 1;
-            let (client, number, class) = (ClientId(1), RequestNumber(self.number), Class::Critical);
-            Proposal { client, number, class, tags: Tags::new(), payload: vec![0; *length].into() }
-        });
-        let batch = batch.collect();
+        let batch = lengths.iter().map(|length| self.proposal(vec![0; *length])).collect();
         self.step(n(node), Input::Propose(batch));
         RequestNumber(self.number)
     }
 
-    /// Proposes one command of each of these classes, in one batch.
-    pub(super) fn propose_mixed(&mut self, node: u32, classes: &[Class]) {
-        let batch = classes.iter().map(|class| {
-            self.number += 1;
-            let (client, number, payload) = (ClientId(1), RequestNumber(self.number), Bytes::from_static(b"x"));
-            Proposal { client, number, class: *class, tags: Tags::new(), payload }
-        });
-        let batch = batch.collect();
+    /// Proposes one command of each class in one batch. Returns the number of the last one.
+    pub(super) fn propose_mixed(&mut self, node: u32, classes: &[Class]) -> RequestNumber {
+        let batch = classes.iter().map(|class| Proposal { class: *class, ..self.proposal("x") }).collect();
         self.step(n(node), Input::Propose(batch));
+        RequestNumber(self.number)
+    }
+
+    /// The client's next command.
+    fn proposal(&mut self, payload: impl Into<Bytes>) -> Proposal {
+        self.number += 1;
+        Proposal::new(ClientId(1), RequestNumber(self.number), payload)
     }
 
     /// Asks a node for other members; nothing is delivered yet.
@@ -327,22 +287,20 @@ impl Cluster {
 
     /// Proposes a command that touches this range.
     pub(super) fn propose_in(&mut self, node: u32, range: u64) {
-        self.number += 1;
-        let (client, number, class) = (ClientId(1), RequestNumber(self.number), Class::Critical);
         let command = Bytes::from_static(b"x");
         let payload = Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command }.encode();
-        let tags = [range].into_iter().collect();
-        self.step(n(node), Input::Propose(vec![Proposal { client, number, class, tags, payload }]));
+        let proposal = Proposal { tags: [range].into_iter().collect(), ..self.proposal(payload) };
+        self.step(n(node), Input::Propose(vec![proposal]));
     }
 
     /// The observers that act at a node.
     pub(super) fn observers(&self, node: u32) -> Vec<u32> {
-        self.node(node).protocol.membership().observers.iter().map(|node| node.0).collect()
+        self.node(node).protocol().membership().observers.iter().map(|node| node.0).collect()
     }
 
     /// The voters, the outgoing voters and the learners that act at a node.
     pub(super) fn members(&self, node: u32) -> [Vec<u32>; 3] {
-        let Membership { voters, outgoing, learners, .. } = self.node(node).protocol.membership();
+        let Membership { voters, outgoing, learners, .. } = self.node(node).protocol().membership();
         [voters, outgoing, learners].map(|list| list.iter().map(|node| node.0).collect())
     }
 
@@ -351,14 +309,14 @@ impl Cluster {
         self.step(n(node), Input::TakeSnapshot);
     }
 
-    /// The newest durable snapshot of a node: its index, 0 where there is none.
+    /// The index of the newest durable snapshot of a node, or 0 if it has none.
     pub(super) fn stored_snapshot(&self, node: u32) -> u64 {
-        self.node(node).image.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0)
+        self.node(node).disk().snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0)
     }
 
     /// The node's log: the last compacted index, and the last one.
     pub(super) fn extent(&self, node: u32) -> (u64, u64) {
-        let log = self.node(node).protocol.log();
+        let log = self.node(node).protocol().log();
         (log.base().index.0, log.last_index().0)
     }
 
@@ -388,11 +346,11 @@ impl Cluster {
 
     /// Up to which index the state machine had to be for this read; `None` while it is not answered.
     pub(super) fn read_at(&self, node: u32, number: RequestNumber) -> Option<u64> {
-        self.node(node).test.reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
+        self.node(node).hook.reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
     }
 
     /// Whether a node noted an event.
     pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
-        self.node(node).test.events.iter().any(wanted)
+        self.node(node).hook.events.iter().any(wanted)
     }
 }

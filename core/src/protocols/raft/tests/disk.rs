@@ -30,14 +30,14 @@ fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
         let rules = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderDiskWorks) };
         let mut cluster = hung(rules);
         assert_eq!(
-            (cluster.commit(1), cluster.node(1).machine.applied.len()),
+            (cluster.commit(1), cluster.node(1).machine().applied.len()),
             (2, 1),
             "committed, and not applied here"
         );
         beat(&mut cluster, |_| true);
         assert_eq!(cluster.role(1) == Role::Leader, !rule_on, "the rule is what ends it");
         assert_eq!(cluster.role(2) == Role::Leader, rule_on);
-        assert_eq!(cluster.node(1).test.operator, [], "nobody asked for it");
+        assert_eq!(cluster.node(1).outbox.operator, [], "nobody asked for it");
     }
 }
 
@@ -109,7 +109,7 @@ fn a_leader_that_nobody_takes_over_from_steps_down_and_waits_for_its_disk() {
     beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
     let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
     assert!(cluster.noted(1, left));
-    assert!(!cluster.node(1).test.answers.is_empty(), "its clients look elsewhere");
+    assert!(!cluster.answers(1).is_empty(), "its clients look elsewhere");
     for _ in 0..5 {
         cluster.time_out(1);
         cluster.deliver();

@@ -18,7 +18,7 @@ fn accepted(index: u64, term: u64) -> Outcome {
 
 /// What `number` was told at node 1, in order.
 fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
-    let answers = cluster.node(1).test.answers.iter();
+    let answers = cluster.answers(1).into_iter();
     answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome.clone()).collect()
 }
 
@@ -109,6 +109,6 @@ fn in_a_mixed_batch_only_the_relaxed_ones_are_answered_early() {
         assert_eq!(told(&cluster, number).len(), usize::from(class == Class::Relaxed));
     }
     cluster.propose_mixed(1, &classes);
-    let told = cluster.node(1).test.answers.iter().map(|(_, outcome)| outcome.clone());
+    let told = cluster.answers(1).into_iter().map(|(_, outcome)| outcome);
     assert_eq!(told.collect::<Vec<_>>(), [2, 4, 5, 7].map(|index| accepted(index, 1)));
 }

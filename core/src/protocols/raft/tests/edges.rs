@@ -26,19 +26,19 @@ fn subscribe(cluster: &mut Cluster, edge: u32, range: u64) {
 }
 
 fn kinds(cluster: &Cluster, node: u32) -> Vec<EntryKind> {
-    cluster.node(node).protocol.log().iter().map(|entry| entry.kind).collect()
+    cluster.node(node).protocol().log().iter().map(|entry| entry.kind).collect()
 }
 
 fn snapshots_sent(cluster: &Cluster) -> usize {
     let is_sent = |event: &&Event| matches!(event, Event::ProjectionSent { .. });
-    cluster.node(1).test.events.iter().filter(is_sent).count()
+    cluster.node(1).hook.events.iter().filter(is_sent).count()
 }
 
 #[test]
 fn an_edge_starts_from_its_part_of_the_state_and_gets_what_it_subscribes_to() {
     let mut cluster = with_edge(|_| {});
     assert_eq!(cluster.role(4), Role::Edge);
-    assert_eq!((cluster.node(4).machine.restored.as_slice(), snapshots_sent(&cluster)), ([LogIndex(3)].as_slice(), 1));
+    assert_eq!((cluster.node(4).hook.restored.as_slice(), snapshots_sent(&cluster)), ([LogIndex(3)].as_slice(), 1));
     for range in [7, 8, 7] {
         cluster.propose_in(1, range);
         cluster.deliver();
@@ -108,7 +108,7 @@ fn another_subscription_is_another_snapshot() {
         cluster.reconfigure(1, &[], &[], &[4]);
         cluster.deliver();
         subscribe(&mut cluster, 4, 8);
-        let last = cluster.node(4).machine.restored.last().copied();
+        let last = cluster.node(4).hook.restored.last().copied();
         let expected = if rule_on { LogIndex(6) } else { LogIndex(3) };
         assert_eq!(last, Some(expected), "the rule is what brings the new part");
         assert_eq!(cluster.commit(4), cluster.commit(1));
@@ -127,7 +127,7 @@ fn a_store_of_a_whole_log_takes_no_log_with_holes_before_its_snapshot() {
     cluster.deliver();
     assert_eq!(kinds(&cluster, 4).len(), 4);
     subscribe(&mut cluster, 4, 7);
-    assert_eq!((cluster.node(4).machine.restored.as_slice(), cluster.role(4)), ([LogIndex(5)].as_slice(), Role::Edge));
+    assert_eq!((cluster.node(4).hook.restored.as_slice(), cluster.role(4)), ([LogIndex(5)].as_slice(), Role::Edge));
     assert!(!kinds(&cluster, 4).contains(&EntryKind::Elided));
 }
 
@@ -167,7 +167,7 @@ fn an_edge_restarts_with_its_part_and_follows_another_leader() {
     cluster.deliver();
     assert_eq!((cluster.commit(4), cluster.role(4)), (cluster.commit(2), Role::Edge));
     assert_eq!(kinds(&cluster, 4), [EntryKind::Elided, EntryKind::NoOp, EntryKind::Elided]);
-    assert_eq!(cluster.node(4).machine.restored, [], "its own snapshot is all that it needs");
+    assert_eq!(cluster.node(4).hook.restored, [], "its own snapshot is all that it needs");
 }
 
 /// A projection is made for a configuration that is committed: one that is cut from the log again leaves its node
@@ -180,8 +180,8 @@ fn an_edge_that_never_joined_keeps_what_it_had() {
     cluster.deliver_among(&[1, 4]);
     cluster.time_out(1);
     cluster.deliver_among(&[1, 4]);
-    assert_eq!((snapshots_sent(&cluster), cluster.node(4).machine.restored.len()), (0, 0));
-    assert_eq!(cluster.node(4).protocol.leader(), Some(n(1)), "it hears the leader all the same");
+    assert_eq!((snapshots_sent(&cluster), cluster.node(4).hook.restored.len()), (0, 0));
+    assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)), "it hears the leader all the same");
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn an_edge_whose_entries_were_compacted_away_gets_its_part_anew() {
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!((cluster.commit(4), snapshots_sent(&cluster)), (6, 2));
-    assert_eq!(cluster.node(4).machine.restored, [LogIndex(3), LogIndex(6)]);
+    assert_eq!(cluster.node(4).hook.restored, [LogIndex(3), LogIndex(6)]);
 }
 
 #[test]
@@ -217,5 +217,5 @@ fn a_stale_leader_feeds_an_edge_nothing() {
     cluster.hand(3, 4, Message::FeedEdge(Box::new(crate::protocols::raft::FeedEdge { subscription, append })));
     let stale = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::StaleTerm, .. });
     assert!(cluster.noted(4, stale));
-    assert_eq!(cluster.node(4).protocol.leader(), Some(n(1)));
+    assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
 }

@@ -113,7 +113,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!(cluster.role(2), Role::Follower);
-    assert_eq!(cluster.node(2).protocol.leader(), Some(n(1)));
+    assert_eq!(cluster.node(2).protocol().leader(), Some(n(1)));
 }
 
 /// §5.2: election timeouts are random, so that split votes are rare.
@@ -121,7 +121,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
 fn election_timeouts_differ_and_stay_in_their_range() {
     let drawn = |cluster: &Cluster| {
         let deadlines: std::collections::BTreeSet<_> =
-            (1..=7).filter_map(|node| cluster.node(node).protocol.next_deadline()).collect();
+            (1..=7).filter_map(|node| cluster.node(node).protocol().next_deadline()).collect();
         assert!(deadlines.iter().all(|deadline| (150_000..=300_000).contains(&deadline.0)));
         deadlines.len()
     };
@@ -139,7 +139,7 @@ fn a_vote_leaves_only_after_it_is_durable() {
         assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
         cluster.sync(n(2));
         assert_eq!(cluster.network.len(), 1);
-        assert_eq!(cluster.node(2).image.hard.voted_for, Some(n(1)));
+        assert_eq!(cluster.node(2).disk().hard.voted_for, Some(n(1)));
     }
 }
 

@@ -44,7 +44,7 @@ fn senders_to(cluster: &mut Cluster, node: u32) -> Vec<u32> {
 }
 
 fn feeder(cluster: &Cluster, of: u32) -> Option<u32> {
-    let chosen = cluster.node(1).test.events.iter().rev().find_map(|event| match event {
+    let chosen = cluster.node(1).hook.events.iter().rev().find_map(|event| match event {
         Event::FeederChosen { node, feeder } if *node == n(of) => Some(*feeder),
         _ => None,
     });
@@ -61,7 +61,7 @@ fn an_observer_elsewhere_is_fed_by_a_voter_near_it_and_answers_its_leader() {
     cluster.propose(1);
     assert_eq!(senders_to(&mut cluster, 4), [3]);
     assert_eq!((cluster.commit(4), cluster.terms(4)), (cluster.commit(1), cluster.terms(1)));
-    let known = cluster.node(1).protocol.progress_status();
+    let known = cluster.node(1).protocol().progress_status();
     assert!(known.iter().any(|progress| progress.node == n(4) && progress.matched == LogIndex(cluster.commit(1))));
 }
 
@@ -86,7 +86,7 @@ fn an_edge_elsewhere_gets_its_part_of_the_entries_from_its_feeder() {
         cluster.propose_in(1, range);
         assert_eq!(senders_to(&mut cluster, 4), [3]);
     }
-    let kinds: Vec<_> = cluster.node(4).protocol.log().iter().map(|entry| entry.kind).collect();
+    let kinds: Vec<_> = cluster.node(4).protocol().log().iter().map(|entry| entry.kind).collect();
     assert!(kinds.ends_with(&[EntryKind::Elided, EntryKind::Command]), "{kinds:?}");
 }
 

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use super::cluster::{Cluster, n};
 use crate::protocol::{Input, Outcome, Protocol as _, Role};
 use crate::protocols::raft::{AppendEntries, Event, Limit, Message};
+use crate::sweep;
 use crate::types::{NodeId, RequestNumber};
 
 const FAR: u32 = 1 << 20;
@@ -25,7 +26,7 @@ fn lengths(append: &AppendEntries) -> Vec<usize> {
 }
 
 fn refused(cluster: &Cluster, node: u32) -> Vec<u64> {
-    let answers = cluster.node(node).test.answers.iter();
+    let answers = cluster.answers(node).into_iter();
     answers.filter(|(_, outcome)| *outcome == Outcome::Overloaded).map(|(number, _)| number.0).collect()
 }
 
@@ -76,7 +77,7 @@ fn a_full_window_is_told_once() {
     cluster.elect(1);
     let told = |cluster: &Cluster| {
         let full = |event: &&Event| matches!(event, Event::WindowFull { follower, .. } if *follower == n(2));
-        let notes: Vec<Event> = cluster.node(1).test.events.iter().filter(full).cloned().collect();
+        let notes: Vec<Event> = cluster.node(1).hook.events.iter().filter(full).cloned().collect();
         assert!(notes.iter().all(|event| *event == Event::WindowFull { follower: n(2), limit: Limit::Bytes(100) }));
         notes.len()
     };
@@ -163,7 +164,7 @@ fn a_command_larger_than_any_entry_may_be_is_refused_for_good_and_by_itself() {
         cluster.elect(1);
         cluster.propose_batch(1, &[100, 101, 7]);
         let told = [(RequestNumber(2), Outcome::TooLarge { bytes: 101, limit: 100 })];
-        assert_eq!(cluster.node(1).test.answers, told[..usize::from(bound == 100)]);
+        assert_eq!(cluster.answers(1), told[..usize::from(bound == 100)]);
         assert_eq!(cluster.terms(1).len(), expected, "the bound is what refuses");
     }
 }
@@ -224,7 +225,7 @@ const APPEND: (usize, usize) = (4, 70);
 
 /// Neither a window nor an append holds more than it may, or else it is one entry.
 fn holds_bounds(cluster: &Cluster) -> Result<(), TestCaseError> {
-    let leader = &cluster.node(1).protocol;
+    let leader = &cluster.node(1).protocol();
     for progress in leader.status().progress {
         if !progress.probing && progress.snapshot.is_none() {
             let out = (progress.matched.0 + 1)..progress.next.0;
@@ -252,7 +253,7 @@ fn alone(leader: &crate::protocols::raft::Raft<crate::protocols::raft::Switches>
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
 
     /// Whatever is lost, doubled, late, compacted away or restarted: no bound is exceeded at any moment, and once
     /// messages arrive again, every follower gets everything.
@@ -276,7 +277,7 @@ proptest! {
         }
         prop_assert_eq!(cluster.role(1), Role::Leader);
         let last = cluster.extent(1).1;
-        let status = cluster.node(1).protocol.status();
+        let status = cluster.node(1).protocol().status();
         prop_assert!((1..=3).all(|node| cluster.extent(node).1 == last && cluster.commit(node) == last));
         prop_assert!(status.progress.iter().all(|progress| progress.matched.0 == last && !progress.probing));
         cluster.propose_batch(1, &[400]);

@@ -14,6 +14,7 @@ use crate::protocol::{Effects, EffectsOf, Input, Outcome, Protocol, ReadHow, Rea
 use crate::protocols::raft::{Config, Message, Raft, Snapshots, Switches};
 use crate::rng::Rng;
 use crate::storage::DiskImage;
+use crate::sweep;
 use crate::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Wall};
 
 const NODES: u32 = 3;
@@ -92,7 +93,7 @@ impl World {
 #[test]
 fn an_executor_that_does_everything_at_once_need_not_report_it() {
     let (mut answered, mut read, mut snapshots, mut leaders) = (0, 0, 0, 0);
-    for seed in 0..60 {
+    for seed in sweep::seeds(0..60) {
         let (mut reporting, mut immediate) = (World::new(&Effects::new()), World::new(&Effects::immediate()));
         let (mut one, mut other) = (Rng::new(seed, 1), Rng::new(seed, 1));
         for number in 1..600 {
@@ -107,5 +108,6 @@ fn an_executor_that_does_everything_at_once_need_not_report_it() {
         snapshots += reporting.nodes.iter().filter(|node| node.image.snapshot.is_some()).count();
         leaders += reporting.nodes.iter().filter(|node| node.protocol.role() == Role::Leader).count();
     }
-    assert!(answered > 100 && read > 20 && snapshots > 20 && leaders > 20, "{answered} {read} {snapshots} {leaders}");
+    let is_covered = answered > 100 && read > 20 && snapshots > 20 && leaders > 20;
+    assert!(is_covered || !sweep::is_whole(), "{answered} {read} {snapshots} {leaders}");
 }

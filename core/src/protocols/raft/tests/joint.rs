@@ -109,19 +109,19 @@ fn a_voter_that_learns_from_a_snapshot_that_it_is_a_learner_never_campaigns() {
         cluster.time_out(1);
         cluster.deliver();
     }
-    assert_eq!(cluster.node(3).machine.restored, [LogIndex(cluster.stored_snapshot(1))]);
+    assert_eq!(cluster.node(3).hook.restored, [LogIndex(cluster.stored_snapshot(1))]);
     for restarted in [false, true] {
         if restarted {
             cluster.restart(n(3));
         }
         assert_eq!((cluster.role(3), cluster.members(3)), (Role::Learner, [vec![1, 2, 4], vec![], vec![3]]));
         cluster.advance(Span::from_secs(9));
-        if cluster.node(3).protocol.next_deadline().is_some() {
+        if cluster.node(3).protocol().next_deadline().is_some() {
             cluster.time_out(3); // it forgets its leader, and that is all
         }
         assert!(cluster.network.is_empty(), "it asks nobody for a vote");
         assert_eq!(
-            (cluster.role(3), cluster.term(3), cluster.node(3).protocol.next_deadline()),
+            (cluster.role(3), cluster.term(3), cluster.node(3).protocol().next_deadline()),
             (Role::Learner, 1, None)
         );
     }

@@ -35,7 +35,7 @@ fn a_leader_that_hears_from_no_quorum_for_an_election_timeout_steps_down() {
         let lost = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::QuorumLost, .. });
         assert_eq!(cluster.noted(1, lost), rule_on);
         assert_eq!(cluster.term(1), 1, "it stays in its term and keeps its vote");
-        assert_eq!(cluster.node(1).image.hard.voted_for, Some(n(1)));
+        assert_eq!(cluster.node(1).disk().hard.voted_for, Some(n(1)));
     }
 }
 
@@ -56,7 +56,7 @@ fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
     let number = cluster.propose(1);
     cluster.network.clear();
     cluster.isolate(1);
-    assert!(cluster.node(1).test.answers.contains(&(number, Outcome::Unknown)));
+    assert!(cluster.answers(1).contains(&(number, Outcome::Unknown)));
 }
 
 /// §4.2.3: a request for a vote within the minimum election timeout of hearing a leader changes neither term nor
@@ -100,7 +100,7 @@ fn a_higher_term_in_another_message_does_not_end_the_silence() {
     cluster.hand(3, 2, request(7, false));
     let granted = |e: &Event| matches!(e, Event::VoteDecided { pre_vote: false, term: Term(7), refusal: None, .. });
     assert!(!cluster.noted(2, granted));
-    assert_eq!(cluster.node(2).image.hard.voted_for, None);
+    assert_eq!(cluster.node(2).disk().hard.voted_for, None);
 }
 
 /// §6.4.1: a restart forgets what the node heard, so it is silent for as long as it could have promised.
@@ -112,7 +112,7 @@ fn a_restarted_node_gives_neither_vote_nor_pre_vote_for_the_shortest_timeout() {
     let pre_vote = RequestVote { term: Term(7), last_log_index: LogIndex(9), last_log_term: Term(9), transfer: false };
     cluster.hand(3, 2, Message::PreVote(pre_vote));
     let silent = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::JustRestarted), .. });
-    assert_eq!(cluster.node(2).test.events.iter().filter(|event| silent(event)).count(), 2);
+    assert_eq!(cluster.node(2).hook.events.iter().filter(|event| silent(event)).count(), 2);
     assert_eq!(cluster.term(2), 1);
     millis(&mut cluster, 150);
     cluster.hand(3, 2, request(7, false));
@@ -136,7 +136,7 @@ fn check_quorum_and_pre_vote_do_not_deadlock() {
     cluster.hand(2, 3, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
     for _ in 0..40 {
         let earliest =
-            (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(&cluster.node(*node).protocol));
+            (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(&cluster.node(*node).protocol()));
         cluster.time_out(earliest.expect("three nodes"));
         cluster.deliver();
     }

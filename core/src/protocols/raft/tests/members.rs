@@ -18,7 +18,7 @@ fn rule(rule: Rule, on: bool) -> impl FnOnce(&mut Config<Switches>) {
 }
 
 fn refused(cluster: &Cluster, node: u32) -> Option<ChangeRefusal> {
-    cluster.node(node).test.events.iter().rev().find_map(|event| match event {
+    cluster.node(node).hook.events.iter().rev().find_map(|event| match event {
         Event::ChangeRefused { reason } => Some(*reason),
         _ => None,
     })
@@ -50,18 +50,18 @@ fn a_learner_gets_the_log_and_has_no_vote() {
 #[test]
 fn a_node_without_a_vote_forgets_a_silent_leader() {
     let mut cluster = with_learner(|_| {});
-    assert_eq!(cluster.node(4).protocol.leader(), Some(n(1)));
+    assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)));
     cluster.advance(crate::types::Span::from_millis(400));
     cluster.time_out(4);
-    assert_eq!((cluster.role(4), cluster.node(4).protocol.leader()), (Role::Learner, None));
-    assert_eq!(cluster.node(4).protocol.next_deadline(), None);
+    assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Learner, None));
+    assert_eq!(cluster.node(4).protocol().next_deadline(), None);
 }
 
 /// A node outside of all configurations waits in silence.
 #[test]
 fn a_spare_node_never_runs_for_election() {
     let cluster = Cluster::with_spares(3, 4, |_| {});
-    assert_eq!((cluster.role(4), cluster.node(4).protocol.next_deadline()), (Role::Learner, None));
+    assert_eq!((cluster.role(4), cluster.node(4).protocol().next_deadline()), (Role::Learner, None));
 }
 
 /// Paper §6: from the old configuration through a joint one to the new one, by itself.
@@ -158,7 +158,7 @@ fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
     cluster.deliver();
     let removed = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::Removed, .. });
     assert!(cluster.noted(1, removed));
-    assert_eq!((cluster.role(1), cluster.node(1).protocol.next_deadline()), (Role::Learner, None));
+    assert_eq!((cluster.role(1), cluster.node(1).protocol().next_deadline()), (Role::Learner, None));
     assert_eq!(cluster.members(2), [vec![2, 3], vec![], vec![]]);
     assert_eq!(cluster.commit(2), cluster.commit(1), "those who stay know of the commit");
     cluster.elect(2);
@@ -199,7 +199,7 @@ fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
         cluster.restart(n(2));
         for node in [1, 2] {
             cluster.advance(crate::types::Span::from_millis(400));
-            if cluster.node(node).protocol.next_deadline().is_some() {
+            if cluster.node(node).protocol().next_deadline().is_some() {
                 cluster.time_out(node);
                 cluster.deliver();
             }

@@ -75,8 +75,8 @@ fn an_observer_never_campaigns_and_is_never_promoted() {
     assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
     cluster.advance(Span::from_millis(400));
     cluster.time_out(4);
-    assert_eq!((cluster.role(4), cluster.node(4).protocol.leader()), (Role::Observer, None));
-    assert_eq!((cluster.node(4).protocol.next_deadline(), cluster.network.len()), (None, 0));
+    assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Observer, None));
+    assert_eq!((cluster.node(4).protocol().next_deadline(), cluster.network.len()), (None, 0));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_new_leader_feeds_the_observers_of_the_one_before() {
     cluster.propose(1);
     cluster.deliver_among(&[1, 2, 3]);
     cluster.elect(2);
-    assert_eq!(cluster.node(4).protocol.leader(), Some(n(2)));
+    assert_eq!(cluster.node(4).protocol().leader(), Some(n(2)));
     assert_eq!((cluster.terms(4), cluster.commit(4)), (cluster.terms(2), cluster.commit(2)));
 }
 

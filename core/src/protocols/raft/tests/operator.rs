@@ -32,15 +32,15 @@ fn over(index: u64, fate: ChangeFate) -> OperatorAnswer {
 fn a_change_is_accepted_at_an_index_and_then_committed_or_refused_with_the_reason() {
     let mut cluster = led();
     cluster.reconfigure(1, &[4], &NONE, &NONE);
-    assert_eq!(cluster.node(1).test.operator, [accepted(2)]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2)]);
     cluster.reconfigure(1, &NONE, &NONE, &[3]);
     let pending = OperatorAnswer::ChangeRefused(ChangeRefusal::Pending { index: LogIndex(2) });
-    assert_eq!(cluster.node(1).test.operator, [accepted(2), pending]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), pending]);
     cluster.deliver();
-    assert_eq!(cluster.node(1).test.operator[2..], [over(2, ChangeFate::Committed)]);
+    assert_eq!(cluster.node(1).outbox.operator[2..], [over(2, ChangeFate::Committed)]);
     cluster.reconfigure(2, &NONE, &NONE, &[3]);
     let elsewhere = OperatorAnswer::ChangeRefused(ChangeRefusal::NotLeader { leader: Some(n(1)) });
-    assert_eq!(cluster.node(2).test.operator, [elsewhere]);
+    assert_eq!(cluster.node(2).outbox.operator, [elsewhere]);
 }
 
 /// Raft paper §5.3: a leader's entries that are not committed may be removed by the next one.
@@ -50,9 +50,9 @@ fn a_change_that_is_lost_with_its_leaders_log_is_said_to_be_rolled_back() {
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     cluster.network.clear();
     cluster.isolate(1);
-    assert_eq!(cluster.node(1).test.operator, [accepted(2)], "it may still be committed");
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2)], "it may still be committed");
     cluster.elect(2);
-    assert_eq!(cluster.node(1).test.operator[1..], [over(2, ChangeFate::RolledBack)]);
+    assert_eq!(cluster.node(1).outbox.operator[1..], [over(2, ChangeFate::RolledBack)]);
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![]]);
 }
 
@@ -65,7 +65,7 @@ fn a_change_that_another_leader_commits_is_told_by_the_node_that_accepted_it() {
     cluster.elect(2);
     cluster.time_out(2);
     cluster.deliver();
-    assert_eq!(cluster.node(1).test.operator, [accepted(2), over(2, ChangeFate::Committed)]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeFate::Committed)]);
 }
 
 /// Raft paper §7: a node that takes a snapshot in the place of its log does not know what stood there.
@@ -87,27 +87,27 @@ fn a_change_that_a_snapshot_covers_is_unknown_to_the_node_that_accepted_it() {
         cluster.time_out(2);
         cluster.deliver();
     }
-    assert_eq!(cluster.node(1).test.operator, [accepted(2), over(2, ChangeFate::Unknown)]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeFate::Unknown)]);
 }
 
 #[test]
 fn a_transfer_is_accepted_or_refused_and_its_end_names_who_leads() {
     let mut cluster = led();
     cluster.transfer(2, 3);
-    assert_eq!(cluster.node(2).test.operator, [OperatorAnswer::TransferRefused(TransferRefusal::NotLeader)]);
+    assert_eq!(cluster.node(2).outbox.operator, [OperatorAnswer::TransferRefused(TransferRefusal::NotLeader)]);
     let began = OperatorAnswer::TransferBegan { to: n(3) };
     let over = |leader| OperatorAnswer::TransferOver { to: n(3), leader: n(leader) };
     cluster.transfer(1, 3);
-    assert_eq!(cluster.node(1).test.operator, [began]);
+    assert_eq!(cluster.node(1).outbox.operator, [began]);
     for _ in 0..8 {
         cluster.deliver_among(&[1, 2]);
         cluster.time_out(1);
     }
-    assert_eq!(cluster.node(1).test.operator, [began, over(1)], "n3 hears nothing, and n1 leads on");
+    assert_eq!(cluster.node(1).outbox.operator, [began, over(1)], "n3 hears nothing, and n1 leads on");
     cluster.deliver();
     cluster.transfer(1, 3);
     cluster.deliver();
-    assert_eq!(cluster.node(1).test.operator[2..], [began, over(3)]);
+    assert_eq!(cluster.node(1).outbox.operator[2..], [began, over(3)]);
 }
 
 /// Thesis §4.2.1: a new server is caught up before it gets a vote; whoever promotes it has to know when.
@@ -119,7 +119,7 @@ fn a_learner_that_has_caught_up_is_told_of_once() {
     }
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     let told = |cluster: &Cluster| {
-        let learners = cluster.node(1).test.events.iter().filter_map(|event| match event {
+        let learners = cluster.node(1).hook.events.iter().filter_map(|event| match event {
             Event::LearnerCaughtUp { learner, index } => Some((learner.0, index.0)),
             _ => None,
         });

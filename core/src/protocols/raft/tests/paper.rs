@@ -38,24 +38,24 @@ fn answer(cluster: &mut Cluster) -> Message {
 #[test]
 fn an_append_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
-    let before = cluster.node(2).protocol.status();
+    let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, append(4, (0, 0), &[(1, 4)]));
     let outcome = AppendOutcome::StaleTerm;
     let refused = AppendEntriesReply { term: Term(5), outcome, round: 0 };
     assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(refused));
-    assert_eq!((cluster.terms(2), cluster.node(2).protocol.status()), (vec![1], before), "its timer runs on as well");
+    assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "its timer runs on as well");
 }
 
 /// Figure 13, step 1: "Reply immediately if term < currentTerm".
 #[test]
 fn a_snapshot_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
-    let before = cluster.node(2).protocol.status();
+    let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, super::snapshot::install(4, (3, 4), b"state"));
     let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
     let refused = InstallSnapshotReply { term: Term(5), index, outcome, round: 0 };
     assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(refused));
-    assert_eq!((cluster.extent(2), cluster.node(2).protocol.status()), ((0, 1), before), "its timer runs on as well");
+    assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "its timer runs on as well");
 }
 
 /// §5.2: "a server remains in follower state as long as it receives valid RPCs from a leader or candidate"; Figure 2,
@@ -64,11 +64,11 @@ fn a_snapshot_of_an_older_term_is_refused_with_the_newer_one_and_changes_nothing
 fn hearing_the_leader_and_granting_a_vote_restart_the_election_timer_and_refusing_one_does_not() {
     let late = |message: Message| {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.check_quorum = false);
-        let before = cluster.node(2).protocol.next_deadline().expect("a timer runs");
+        let before = cluster.node(2).protocol().next_deadline().expect("a timer runs");
         // Longer than the range of timeouts is wide, so that a timer that is set anew ends later, whatever is drawn.
         cluster.advance(Span::from_millis(151));
         cluster.hand(1, 2, message);
-        cluster.node(2).protocol.next_deadline().expect("a timer runs") > before
+        cluster.node(2).protocol().next_deadline().expect("a timer runs") > before
     };
     assert!(late(append(1, (1, 1), &[])), "a heartbeat");
     assert!(late(super::snapshot::install(1, (3, 1), b"state")), "a snapshot");
@@ -87,7 +87,7 @@ fn a_candidate_that_sees_a_higher_term_reverts_to_a_follower_without_a_vote() {
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Candidate, 2));
         cluster.hand(3, 1, message);
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 9));
-        assert_eq!(cluster.node(1).protocol.status().voted_for, None);
+        assert_eq!(cluster.node(1).protocol().status().voted_for, None);
         // Votes for the term that it left make it no leader any more.
         cluster.hand(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
         assert_eq!(cluster.role(1), Role::Follower);
@@ -113,9 +113,9 @@ fn the_same_append_twice_is_answered_alike_and_appends_once() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
     let twice = append(1, (1, 1), &[(2, 1), (3, 1)]);
     cluster.hand(1, 2, twice.clone());
-    let (first, image) = (answer(&mut cluster), cluster.node(2).image.clone());
+    let (first, image) = (answer(&mut cluster), cluster.node(2).disk().clone());
     cluster.hand(1, 2, twice);
-    assert_eq!((answer(&mut cluster), &cluster.node(2).image), (first, &image));
+    assert_eq!((answer(&mut cluster), cluster.node(2).disk()), (first, &image));
     assert_eq!(cluster.terms(2), [1, 1, 1]);
 }
 
@@ -124,10 +124,10 @@ fn the_same_append_twice_is_answered_alike_and_appends_once() {
 fn the_same_request_for_a_vote_twice_is_granted_twice_and_is_one_vote() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});
     cluster.hand(1, 2, request(2, (1, 1)));
-    let (first, image) = (answer(&mut cluster), cluster.node(2).image.clone());
+    let (first, image) = (answer(&mut cluster), cluster.node(2).disk().clone());
     assert!(matches!(&first, Message::RequestVoteReply(reply) if reply.vote_granted));
     cluster.hand(1, 2, request(2, (1, 1)));
-    assert_eq!((answer(&mut cluster), &cluster.node(2).image), (first.clone(), &image));
+    assert_eq!((answer(&mut cluster), cluster.node(2).disk()), (first.clone(), &image));
     cluster.hand(3, 2, request(2, (1, 1)));
     assert!(matches!(answer(&mut cluster), Message::RequestVoteReply(reply) if !reply.vote_granted));
 }

@@ -35,7 +35,7 @@ fn beat(cluster: &mut Cluster, leader: u32, beats: u32, wanted: impl Fn(&Envelop
 }
 
 fn tries(cluster: &Cluster, node: u32) -> usize {
-    let events = cluster.node(node).test.events.iter();
+    let events = cluster.node(node).hook.events.iter();
     events.filter(|event| matches!(event, Event::LeadershipPreferred { .. })).count()
 }
 
@@ -47,7 +47,7 @@ fn after_a_calm_the_leader_hands_over_to_the_preferred_node_and_that_one_keeps_i
     beat(&mut cluster, 1, 2, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
     let why = Event::LeadershipPreferred { to: n(3), zone: 0, own: None, calm: Span::from_millis(1_200) };
-    assert!(cluster.noted(1, |event| *event == why), "{:?}", cluster.node(1).test.events.last());
+    assert!(cluster.noted(1, |event| *event == why), "{:?}", cluster.node(1).hook.events.last());
     beat(&mut cluster, 3, 4 * CALM, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
 }
@@ -79,7 +79,7 @@ fn a_silent_node_is_not_tried_however_much_it_is_preferred() {
         assert_eq!(tries(&cluster, 1) == 0, rule_on, "the rule is what keeps the leader from it");
         let number = cluster.propose(1);
         let refused = (number, Outcome::NotLeader { leader: Some(n(3)) });
-        assert_eq!(cluster.node(1).test.answers.contains(&refused), !rule_on);
+        assert_eq!(cluster.answers(1).contains(&refused), !rule_on);
     }
 }
 
@@ -90,7 +90,7 @@ fn a_try_that_fails_is_given_up_and_repeated_only_after_another_calm() {
     beat(&mut cluster, 1, 4 * CALM, |envelope| !is_order(envelope));
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
     assert!((2..=4).contains(&tries(&cluster, 1)), "{}", tries(&cluster, 1));
-    let given_up = cluster.node(1).test.events.iter().filter(|event| matches!(event, Event::TransferAborted { .. }));
+    let given_up = cluster.node(1).hook.events.iter().filter(|event| matches!(event, Event::TransferAborted { .. }));
     assert!(given_up.count() + 1 >= tries(&cluster, 1));
 }
 

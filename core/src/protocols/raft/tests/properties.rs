@@ -11,6 +11,7 @@ use crate::membership::{Membership, MembershipChange};
 use crate::protocols::raft::Log;
 use crate::quorum::{Majority, QuorumSystem as _};
 use crate::snapshot::Base;
+use crate::sweep;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// What is done to a log; numbers are taken as far as they make sense.
@@ -138,7 +139,7 @@ fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
 
     #[test]
     fn a_log_is_a_list_that_may_have_lost_its_beginning(changes in prop::collection::vec(change(), 0..40)) {

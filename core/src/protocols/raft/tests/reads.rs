@@ -85,7 +85,7 @@ fn a_read_that_comes_during_a_round_waits_for_the_next() {
     assert_eq!(answered(&cluster), [true, false, false]);
     cluster.deliver();
     assert_eq!(answered(&cluster), [true, true, true]);
-    let rounds = cluster.node(1).test.events.iter().filter(|e| matches!(e, Event::ReadRoundBegan { .. })).count();
+    let rounds = cluster.node(1).hook.events.iter().filter(|e| matches!(e, Event::ReadRoundBegan { .. })).count();
     assert_eq!(rounds, 2, "the two that waited share a round");
 }
 
@@ -118,7 +118,7 @@ fn a_follower_answers_a_read_once_it_has_applied_up_to_the_leaders_index() {
     let number = cluster.read(2, ReadHow::Index);
     cluster.deliver();
     assert_eq!(cluster.read_at(2, number), Some(2));
-    assert_eq!(cluster.node(2).machine.applied.len(), 2);
+    assert_eq!(cluster.node(2).machine().applied.len(), 2);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_follower_whose_leader_does_not_lead_any_more_refuses_its_reads() {
     let number = cluster.read(2, ReadHow::Index);
     cluster.network.clear();
     cluster.time_out(2);
-    assert!(cluster.node(2).test.answers.contains(&(number, Outcome::NotLeader { leader: None })));
+    assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: None })));
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_forwarded_read_whose_answer_is_lost_is_refused_after_an_election_timeout() 
         cluster.time_out(1);
         cluster.deliver();
     }
-    assert!(cluster.node(2).test.answers.contains(&(number, Outcome::NotLeader { leader: Some(n(1)) })));
+    assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: Some(n(1)) })));
 }
 
 /// A token is never used again: an answer from before a restart is of no use after it.
@@ -168,7 +168,7 @@ fn a_leader_that_steps_down_refuses_the_reads_that_wait() {
     cluster.network.clear();
     cluster.isolate(1);
     assert_eq!(cluster.role(1), Role::Follower);
-    assert_eq!(cluster.node(1).test.answers, [(number, Outcome::NotLeader { leader: None })]);
+    assert_eq!(cluster.answers(1), [(number, Outcome::NotLeader { leader: None })]);
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_stale_read_is_answered_at_once_by_anybody_and_marked() {
     cluster.time_out(1);
     cluster.deliver();
     let number = cluster.read(3, ReadHow::Stale);
-    assert_eq!(cluster.node(3).test.reads, [(number, LogIndex(1), ReadHow::Stale)]);
+    assert_eq!(cluster.node(3).hook.reads, [(number, LogIndex(1), ReadHow::Stale)]);
     let mut lonely = Cluster::new(3);
     let number = lonely.read(3, ReadHow::Stale);
     assert_eq!(lonely.read_at(3, number), Some(0));
@@ -197,7 +197,7 @@ fn a_lone_voter_answers_at_once() {
 fn a_follower_refuses_a_lease_read_and_names_the_leader() {
     let mut cluster = led();
     let number = cluster.read(2, ReadHow::Lease);
-    assert_eq!(cluster.node(2).test.answers, [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+    assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
 /// A read is answered only from a state that has applied up to its index, also at the leader.
@@ -225,18 +225,18 @@ fn too_many_reads_are_refused_as_overloaded() {
         query: bytes::Bytes::new(),
     };
     cluster.step(n(1), Input::Read((1..=16_385).map(read).collect()));
-    assert_eq!(cluster.node(1).test.answers, [(RequestNumber(16_385), Outcome::Overloaded)]);
+    assert_eq!(cluster.answers(1), [(RequestNumber(16_385), Outcome::Overloaded)]);
     cluster.deliver();
-    assert_eq!(cluster.node(1).test.reads.len(), 16_384);
+    assert_eq!(cluster.node(1).hook.reads.len(), 16_384);
 }
 
 #[test]
 fn an_idle_cluster_sends_no_more_for_reads_than_one_round() {
     let mut cluster = led();
     cluster.advance(Span::from_millis(1));
-    let before = cluster.node(1).protocol.next_deadline();
+    let before = cluster.node(1).protocol().next_deadline();
     cluster.read(1, ReadHow::Index);
     assert_eq!(cluster.network.len(), 2);
     cluster.deliver();
-    assert_eq!(cluster.node(1).protocol.next_deadline(), before, "a read round does not shift heartbeats");
+    assert_eq!(cluster.node(1).protocol().next_deadline(), before, "a read round does not shift heartbeats");
 }

@@ -35,10 +35,10 @@ fn a_command_is_answered_once_a_majority_has_it() {
     cluster.elect(1);
     let number = cluster.propose(1);
     cluster.deliver_among(&[1, 2]);
-    assert!(cluster.node(1).test.answers.is_empty());
+    assert!(cluster.answers(1).is_empty());
     cluster.time_out(1);
     cluster.deliver_among(&[1, 2, 3]);
-    assert!(matches!(&cluster.node(1).test.answers[..], [(answered, Outcome::Applied { .. })] if *answered == number));
+    assert!(matches!(&cluster.answers(1)[..], [(answered, Outcome::Applied { .. })] if *answered == number));
 }
 
 /// §5.3: followers learn of a commit with the next append and apply in log order.
@@ -52,7 +52,7 @@ fn followers_apply_in_log_order_what_the_leader_has_committed() {
     cluster.time_out(1);
     cluster.deliver();
     let expected = [(1, 1), (2, 1), (3, 1)].map(|(index, term)| (LogIndex(index), Term(term)));
-    assert!((1..=3).all(|node| cluster.node(node).machine.applied == expected));
+    assert!((1..=3).all(|node| cluster.node(node).machine().applied == expected));
 }
 
 /// Figure 2, "Followers": only the leader takes commands; others name it.
@@ -61,7 +61,7 @@ fn a_follower_refuses_commands_and_names_the_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let number = cluster.propose(2);
-    assert_eq!(cluster.node(2).test.answers, [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+    assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
 /// A leader that is deposed says that the outcome of what it appended is unknown.
@@ -72,7 +72,7 @@ fn what_a_deposed_leader_appended_is_told_as_unknown() {
     let number = cluster.propose(1);
     cluster.network.clear();
     cluster.elect(2);
-    assert_eq!(cluster.node(1).test.answers, [(number, Outcome::Unknown)]);
+    assert_eq!(cluster.answers(1), [(number, Outcome::Unknown)]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn too_many_uncommitted_commands_are_refused() {
     for _ in 0..3 {
         cluster.propose(1);
     }
-    assert_eq!(cluster.node(1).test.answers, [(RequestNumber(3), Outcome::Overloaded)]);
+    assert_eq!(cluster.answers(1), [(RequestNumber(3), Outcome::Overloaded)]);
 }
 
 /// §5.3, the consistency check: the entry before the new ones must match.
@@ -223,11 +223,10 @@ fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
         cluster.slow_disks = vec![n(1)];
         let (first, second) = (cluster.propose(1), cluster.propose(1));
         cluster.time_out(1);
-        assert_eq!((cluster.commit(1), cluster.node(1).test.answers.len()), (1, 0));
+        assert_eq!((cluster.commit(1), cluster.answers(1).len()), (1, 0));
         cluster.sync_one(n(1));
         assert_eq!(cluster.commit(1) == 2, rule_on, "the rule is what does not count the second one");
-        let answered =
-            |cluster: &Cluster| cluster.node(1).test.answers.iter().map(|(number, _)| *number).collect::<Vec<_>>();
+        let answered = |cluster: &Cluster| cluster.answers(1).iter().map(|(number, _)| *number).collect::<Vec<_>>();
         assert_eq!(answered(&cluster), [first]);
         cluster.sync(n(1));
         assert_eq!((cluster.commit(1), answered(&cluster)), (3, vec![first, second]));
@@ -260,9 +259,9 @@ fn a_follower_applies_no_further_than_its_own_log_is_durable() {
     cluster.deliver();
     cluster.time_out(1);
     cluster.deliver();
-    assert_eq!((cluster.commit(3), cluster.node(3).machine.applied.len()), (2, 1));
+    assert_eq!((cluster.commit(3), cluster.node(3).machine().applied.len()), (2, 1));
     cluster.sync(n(3));
-    assert_eq!(cluster.node(3).machine.applied.len(), 2);
+    assert_eq!(cluster.node(3).machine().applied.len(), 2);
 }
 
 /// Entries that skip an index, or claim a term above their leader's, are of no use and do no harm.
@@ -273,5 +272,5 @@ fn malformed_appends_are_ignored() {
         cluster.hand(1, 2, append(2, (1, 1), entries, 0));
         assert_eq!(cluster.terms(2), [1]);
     }
-    assert!(cluster.network.is_empty() && cluster.node(2).broken.is_none());
+    assert!(cluster.network.is_empty() && cluster.node(2).broken().is_none());
 }

@@ -10,6 +10,7 @@ use crate::protocols::raft::{
 };
 use crate::rng::Rng;
 use crate::snapshot::{Base, SnapshotMeta};
+use crate::sweep;
 use crate::types::{Digest, LogIndex, NodeId, Span, Term, Wall};
 
 /// Snapshots by hand only, parts of three bytes, no tail.
@@ -79,7 +80,7 @@ fn a_newer_snapshot_takes_the_place_of_the_one_before() {
         cluster.deliver();
         cluster.snapshot(1);
         assert_eq!((cluster.stored_snapshot(1), cluster.extent(1)), (index, (index, index)));
-        assert_eq!(cluster.node(1).image.log.len(), 0);
+        assert_eq!(cluster.node(1).disk().log.len(), 0);
     }
 }
 
@@ -126,13 +127,13 @@ fn a_follower_that_needs_what_is_gone_is_sent_the_snapshot_in_parts() {
     cluster.propose(1);
     heartbeats(&mut cluster, 2);
     assert_eq!((cluster.stored_snapshot(3), cluster.extent(3)), (5, (5, 6)));
-    assert_eq!(cluster.node(3).machine.restored, [LogIndex(5)]);
+    assert_eq!(cluster.node(3).hook.restored, [LogIndex(5)]);
     assert_eq!(
-        cluster.node(3).machine.applied,
+        cluster.node(3).machine().applied,
         [(LogIndex(6), Term(1))],
         "what the snapshot holds is not applied again"
     );
-    assert_eq!(cluster.node(3).image.snapshot, cluster.node(1).image.snapshot);
+    assert_eq!(cluster.node(3).disk().snapshot, cluster.node(1).disk().snapshot);
     assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
 }
 
@@ -145,26 +146,26 @@ fn a_restarted_node_goes_on_after_its_snapshot() {
     assert_eq!((cluster.commit(3), cluster.extent(3)), (5, (5, 5)));
     cluster.propose(1);
     heartbeats(&mut cluster, 2);
-    assert_eq!(cluster.node(3).machine.applied, [(LogIndex(6), Term(1))]);
+    assert_eq!(cluster.node(3).machine().applied, [(LogIndex(6), Term(1))]);
 }
 
 /// Trap: a restart between installing the snapshot and truncating the log.
 #[test]
 fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
-    let snapshot = cluster.node(1).image.snapshot.clone();
+    let snapshot = cluster.node(1).disk().snapshot.clone();
     for left in [&[1u64, 1][..], &[1, 1, 1, 1, 9, 9]] {
         let node = cluster.nodes.get_mut(&n(3)).expect("a member");
-        node.image.base = Base::NONE;
-        node.image.log = crate::protocols::raft::testing::log_of_terms(left).iter().cloned().collect();
-        node.image.snapshot.clone_from(&snapshot);
+        node.hook.disk.base = Base::NONE;
+        node.hook.disk.log = crate::protocols::raft::testing::log_of_terms(left).iter().cloned().collect();
+        node.hook.disk.snapshot.clone_from(&snapshot);
         cluster.restart(n(3));
         assert_eq!((cluster.commit(3), cluster.extent(3)), (5, (5, 5)));
     }
     cluster.propose(1);
     heartbeats(&mut cluster, 3);
-    assert_eq!(cluster.node(3).image.base, Base { index: LogIndex(5), term: Term(1) });
-    assert_eq!((cluster.node(3).image.log.len(), cluster.node(3).broken), (1, None));
+    assert_eq!(cluster.node(3).disk().base, Base { index: LogIndex(5), term: Term(1) });
+    assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).broken()), (1, None));
 }
 
 /// Entries that follow the snapshot's last entry in the store stay.
@@ -175,10 +176,10 @@ fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
     (0..4).for_each(|_| _ = cluster.propose(1));
     cluster.deliver();
     cluster.snapshot(1);
-    let snapshot = cluster.node(1).image.snapshot.clone();
+    let snapshot = cluster.node(1).disk().snapshot.clone();
     cluster.propose(1);
     heartbeats(&mut cluster, 2);
-    cluster.nodes.get_mut(&n(2)).expect("a member").image.snapshot = snapshot;
+    cluster.nodes.get_mut(&n(2)).expect("a member").hook.disk.snapshot = snapshot;
     cluster.restart(n(2));
     assert_eq!((cluster.extent(2), cluster.commit(2)), ((0, 6), 5));
 }
@@ -187,9 +188,9 @@ fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
 #[test]
 fn a_store_without_the_snapshot_of_its_logs_beginning_stays_silent() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
-    cluster.nodes.get_mut(&n(1)).expect("a member").image.snapshot = None;
+    cluster.nodes.get_mut(&n(1)).expect("a member").hook.disk.snapshot = None;
     cluster.restart(n(1));
-    assert_eq!(cluster.node(1).protocol.status().role, Role::Learner);
+    assert_eq!(cluster.node(1).protocol().status().role, Role::Learner);
 }
 
 /// Figure 13, step 6: "If existing log entry has same index and term as snapshot's last included entry, retain log
@@ -217,7 +218,7 @@ fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
     let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2, 2]], |_| {});
     cluster.hand(1, 2, install(3, (3, 3), b"state"));
     assert_eq!((cluster.extent(2), cluster.commit(2), cluster.stored_snapshot(2)), ((3, 3), 3, 3));
-    assert_eq!(cluster.node(2).machine.applied, [], "entries that conflict are not applied on the way");
+    assert_eq!(cluster.node(2).machine().applied, [], "entries that conflict are not applied on the way");
 }
 
 /// Thesis §5.1: a snapshot that is no newer than what is committed here describes a prefix, and is ignored.
@@ -247,7 +248,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
         cluster.hand(1, 2, install(1, (7, 1), b"state"));
         assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
         cluster.sync(n(2));
-        assert_eq!(cluster.node(2).machine.restored.last(), Some(&LogIndex(7)));
+        assert_eq!(cluster.node(2).hook.restored.last(), Some(&LogIndex(7)));
     }
 }
 
@@ -300,7 +301,7 @@ fn a_newer_snapshot_does_not_abort_a_transfer() {
     cluster.snapshot(1);
     assert_eq!(cluster.stored_snapshot(1), 6);
     heartbeats(&mut cluster, 8);
-    assert_eq!(cluster.node(3).machine.restored, [LogIndex(5), LogIndex(6)]);
+    assert_eq!(cluster.node(3).hook.restored, [LogIndex(5), LogIndex(6)]);
 }
 
 /// The same snapshot goes on under a new leader, which holds the same bytes.
@@ -352,7 +353,7 @@ fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
     heartbeats(&mut cluster, 2);
     cluster.snapshot(2);
     cluster.hand(1, 2, late);
-    assert_eq!((cluster.extent(2), cluster.node(2).broken), ((3, 3), None));
+    assert_eq!((cluster.extent(2), cluster.node(2).broken()), ((3, 3), None));
     let reply = cluster.network.pop_back().expect("an answer").message;
     assert!(matches!(reply, Message::AppendEntriesReply(reply) if reply.outcome
         == crate::protocols::raft::AppendOutcome::Matched(LogIndex(3))));
@@ -362,7 +363,7 @@ fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
 #[test]
 fn any_disturbed_transfer_ends_once_the_network_is_calm() {
     let mut transfers = 0;
-    for seed in 0..300 {
+    for seed in sweep::seeds(0..300) {
         let mut rng = Rng::new(seed, 3);
         let mut cluster = with_a_follower_left_behind(&[], 2 + rng.below(6) as u32);
         cluster.snapshot_bytes = rng.below(40) as usize;
@@ -387,13 +388,13 @@ fn any_disturbed_transfer_ends_once_the_network_is_calm() {
             cluster.network.clear();
         }
         heartbeats(&mut cluster, 60);
-        assert!((1..=3).all(|node| cluster.node(node).broken.is_none()), "seed {seed}");
+        assert!((1..=3).all(|node| cluster.node(node).broken().is_none()), "seed {seed}");
         let last = cluster.extent(1).1;
         assert!((1..=3).all(|node| cluster.commit(node) == last), "seed {seed}");
-        transfers += cluster.node(3).machine.restored.len();
-        assert_eq!(cluster.node(3).protocol.snapshot().is_some(), cluster.stored_snapshot(3) > 0, "seed {seed}");
+        transfers += cluster.node(3).hook.restored.len();
+        assert_eq!(cluster.node(3).protocol().snapshot().is_some(), cluster.stored_snapshot(3) > 0, "seed {seed}");
     }
-    assert!(transfers > 100, "{transfers} installed snapshots");
+    assert!(transfers > 100 || !sweep::is_whole(), "{transfers} installed snapshots");
 }
 
 /// §7: a snapshot "also includes" the newest configuration of its index; thesis §5.1.
@@ -410,7 +411,7 @@ fn a_snapshot_carries_the_members_of_its_index() {
     // What the log holds after the snapshot acts on top of it, also after a restart.
     cluster.restart(n(1));
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![4, 5]]);
-    assert_eq!(cluster.node(1).image.snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(1));
+    assert_eq!(cluster.node(1).disk().snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(1));
 }
 
 /// A configuration may be committed while an older snapshot is still being made.
@@ -425,7 +426,7 @@ fn a_snapshot_that_is_being_made_keeps_the_members_of_its_own_index() {
     cluster.reconfigure(1, &[4], &[], &[]);
     cluster.deliver();
     cluster.finish_snapshot();
-    assert_eq!(cluster.node(1).image.snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(0));
+    assert_eq!(cluster.node(1).disk().snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(0));
 }
 
 /// Who is given a snapshot in the place of the log learns from it who the members are.
@@ -455,7 +456,7 @@ fn with_parts() -> Cluster {
 }
 
 fn dropped(cluster: &Cluster) -> Vec<(LogIndex, u64, Option<LogIndex>)> {
-    let parts = cluster.node(2).test.events.iter().filter_map(|event| match event {
+    let parts = cluster.node(2).hook.events.iter().filter_map(|event| match event {
         Event::SnapshotPartsDropped { index, received, by, .. } => Some((*index, *received, *by)),
         _ => None,
     });

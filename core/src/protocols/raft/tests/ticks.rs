@@ -12,14 +12,14 @@ fn patient() -> Cluster {
 }
 
 fn ticks(cluster: &Cluster, node: u32) -> usize {
-    cluster.node(node).protocol.log().iter().filter(|entry| entry.kind == EntryKind::Tick).count()
+    cluster.node(node).protocol().log().iter().filter(|entry| entry.kind == EntryKind::Tick).count()
 }
 
 /// A leader whose machine has something that expires 500 ms from now, told to all nodes.
 fn expecting() -> Cluster {
     let mut cluster = patient();
     cluster.elect(1);
-    let last = cluster.node(1).protocol.log().last().expect("a no-op").log_time;
+    let last = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
     for node in 1..=3 {
         cluster.step(n(node), Input::ExpiryAt(Some(last + Span::from_millis(500))));
     }
@@ -43,7 +43,7 @@ fn a_leader_appends_one_tick_once_something_is_due_and_all_apply_it() {
     cluster.deliver();
     assert_eq!(ticks(&cluster, 1), 1);
     assert_eq!((cluster.commit(1), cluster.commit(2)), (2, 2));
-    assert_eq!(cluster.node(3).machine.applied.len(), 2);
+    assert_eq!(cluster.node(3).machine().applied.len(), 2);
 }
 
 #[test]
@@ -71,12 +71,12 @@ fn a_leader_that_cannot_commit_keeps_one_tick_in_its_log_and_no_more() {
 fn a_leader_whose_clock_jumped_moves_log_time_by_one_jump_a_tick() {
     let mut cluster = patient();
     cluster.elect(1);
-    let before = cluster.node(1).protocol.log().last().expect("a no-op").log_time;
+    let before = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
     cluster.advance(Span(3 * MAX_LOG_TIME_JUMP.0 + 1));
     for jumps in 1..=3 {
         cluster.time_out(1);
         cluster.deliver();
-        let last = cluster.node(1).protocol.log().last().expect("a tick").log_time;
+        let last = cluster.node(1).protocol().log().last().expect("a tick").log_time;
         assert_eq!(last, Wall(before.0 + jumps * MAX_LOG_TIME_JUMP.0));
     }
     cluster.time_out(1);

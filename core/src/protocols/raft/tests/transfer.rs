@@ -18,7 +18,7 @@ fn leadership_goes_to_the_target_at_once() {
     cluster.transfer(1, 3);
     cluster.deliver();
     assert_eq!((cluster.role(3), cluster.role(1), cluster.term(3)), (Role::Leader, Role::Follower, 2));
-    assert_eq!(cluster.node(1).protocol.leader(), Some(n(3)));
+    assert_eq!(cluster.node(1).protocol().leader(), Some(n(3)));
     assert!(!cluster.noted(3, |event| matches!(event, Event::BecamePreCandidate { .. })));
 }
 
@@ -44,7 +44,7 @@ fn proposals_are_refused_while_leadership_is_handed_over_and_were_not_appended()
     let mut cluster = led();
     cluster.transfer(1, 3);
     let number = cluster.propose(1);
-    assert_eq!(cluster.node(1).test.answers, [(number, Outcome::NotLeader { leader: Some(n(3)) })]);
+    assert_eq!(cluster.answers(1), [(number, Outcome::NotLeader { leader: Some(n(3)) })]);
     assert_eq!(cluster.terms(1), [1]);
 }
 

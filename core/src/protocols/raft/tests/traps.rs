@@ -47,10 +47,10 @@ fn a_long_log_of_a_low_term_still_wins() {
 #[test]
 fn granting_a_pre_vote_restarts_no_timer() {
     let mut cluster = Cluster::new(3);
-    let before = cluster.node(2).protocol.next_deadline();
+    let before = cluster.node(2).protocol().next_deadline();
     cluster.hand(1, 2, pre_vote(1, 0, 0));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, refusal: None, .. })));
-    assert_eq!(cluster.node(2).protocol.next_deadline(), before);
+    assert_eq!(cluster.node(2).protocol().next_deadline(), before);
 }
 
 /// Stepping down within a term must not clear the vote.
@@ -59,7 +59,7 @@ fn following_the_leader_of_the_same_term_keeps_the_vote() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::VoteKeptWithinTerm) };
         cluster.elect(1);
-        assert_eq!(cluster.node(2).protocol.status().voted_for == Some(n(1)), rule_on, "the rule is what keeps it");
+        assert_eq!(cluster.node(2).protocol().status().voted_for == Some(n(1)), rule_on, "the rule is what keeps it");
     }
 }
 
@@ -97,7 +97,7 @@ fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
         // A candidate of term 2 with a worse log: n2 writes the term down, and nothing of its log changes.
         let stray = RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
         cluster.hand(3, 2, Message::RequestVote(stray));
-        let durable = |cluster: &Cluster| cluster.node(2).protocol.status().durable.0;
+        let durable = |cluster: &Cluster| cluster.node(2).protocol().status().durable.0;
         assert_eq!((cluster.terms(2), cluster.term(2), durable(&cluster)), (vec![1, 1], 2, 1));
         assert!(cluster.sync_one(n(2)), "the entry");
         assert_eq!(durable(&cluster) == 1, rule_on, "the rule is what waits for the new term's write");
@@ -145,7 +145,7 @@ fn a_node_halts_rather_than_replace_a_committed_entry() {
         round: 0,
     };
     cluster.hand(3, 2, Message::AppendEntries(forged));
-    assert_eq!(cluster.node(2).broken, Some("a committed entry is never replaced"));
+    assert_eq!(cluster.node(2).broken(), Some("a committed entry is never replaced"));
 }
 
 /// A follower that lost appends in the middle of the window catches up again.
@@ -188,7 +188,7 @@ fn carries_no_entries(message: &Message) -> bool {
 /// Neither the lost appends, nor the lost heartbeats, nor the lost answers to both leave a follower behind for good.
 #[test]
 fn a_follower_that_loses_every_third_message_by_chance_catches_up() {
-    for seed in 0..100 {
+    for seed in crate::sweep::seeds(0..100) {
         let chance = std::cell::RefCell::new(Rng::new(seed, 0));
         let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1], &[1, 1, 1], &[1, 2, 2, 2]], |_| {});
         cluster.time_out(1);

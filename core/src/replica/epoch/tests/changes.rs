@@ -1,8 +1,8 @@
-//! What an operator asks for.
+//! The operator's changes: valid, invalid and racing.
 
 use super::*;
 
-/// The old voter stops, the new one fetches the state and counts: then another may crash.
+/// The old voter leaves. The new one fetches the state and votes, so another voter may crash.
 fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
     let mut cluster = cluster::<P>(1, 1);
     for number in 1..=6 {
@@ -10,14 +10,14 @@ fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
     }
     cluster.change_to(0, swap(&[5], &[2]));
     assert_eq!(cluster.epoch(2), 1, "the removed one knows");
-    assert!(!cluster.node(2).replica.members().is_voter(n(2)));
+    assert!(!cluster.replica(2).members().is_voter(n(2)));
     cluster.assert_one_state();
     cluster.crash(1);
     for number in 7..=12 {
         cluster.serves(1, number);
     }
     cluster.assert_one_state();
-    let term = cluster.applied.values().map(|(term, _)| *term).max().expect("something was applied");
+    let term = cluster.applied.values().map(|entry| entry.term).max().expect("something was applied");
     assert!(term.0 > term.within_instance().0, "terms rise with the epoch");
 }
 
@@ -34,7 +34,7 @@ fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
         cluster.change_to(epoch, swap(&[node], &[]));
         ask(&mut cluster);
     }
-    assert_eq!(cluster.settings.voters, ids(&[1, 2, 3, 4, 5, 6, 7]));
+    assert_eq!(cluster.voters(), ids(&[1, 2, 3, 4, 5, 6, 7]));
     cluster.crash(1);
     cluster.crash(2);
     ask(&mut cluster);
@@ -43,23 +43,22 @@ fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
     cluster.change_to(3, swap(&[], &[1, 2]));
     ask(&mut cluster);
     cluster.change_to(4, swap(&[], &[3]));
-    assert_eq!(cluster.settings.voters, ids(&[4, 5, 6, 7]));
+    assert_eq!(cluster.voters(), ids(&[4, 5, 6, 7]));
     ask(&mut cluster);
     cluster.crash(7);
     ask(&mut cluster);
     cluster.assert_one_state();
 }
 
-/// Nobody who votes then has the state: they fetch it from those who have no vote any more.
+/// No new voter has the state. They fetch it from the old voters.
 fn all_four_are_replaced_at_once<P: Case>() {
     let mut cluster = cluster::<P>(4, 3);
     for number in 1..=5 {
         cluster.serves(1, number);
     }
-    let before = cluster.node(1).machine.digest();
+    let before = cluster.node(1).applied();
     cluster.change_to(0, swap(&[5, 6, 7, 8], &[1, 2, 3, 4]));
-    let fetched = cluster.run_until(5_000, |cluster| cluster.node(5).machine.digest() == before);
-    assert!(fetched || !cluster.voters_states().is_empty());
+    cluster.wait_for(5_000, |cluster| cluster.node(5).applied() > before);
     for number in 6..=9 {
         cluster.serves(1, number);
     }
@@ -70,12 +69,12 @@ fn all_four_are_replaced_at_once<P: Case>() {
     cluster.serves(1, 10);
 }
 
-/// All of its batch is executed, once; what is in no batch yet goes along to the next epoch.
+/// The whole batch of the change is executed once. Requests that are in no batch yet carry over to the next epoch.
 fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
-    for seed in 0..20 {
+    for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.serves(1, 1);
-        let voters = cluster.settings.voters.clone();
+        let voters = cluster.voters();
         for client in 2..=6 {
             cluster.ask_at(&voters, client, &[1, 2]);
         }
@@ -83,17 +82,16 @@ fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
         for client in 7..=11 {
             cluster.ask_at(&voters, client, &[1, 2]);
         }
-        assert!(cluster.run_until(20_000, |cluster| cluster.are_in(&ids(&[1, 2, 3, 5]), 1)));
-        cluster.settings.voters = ids(&[1, 2, 3, 5]);
+        cluster.wait_for(20_000, has_replaced_4_by_5);
         cluster.answer_all();
         cluster.assert_one_state();
         cluster.assert_each_executed_once(2..=11);
     }
 }
 
-/// The first in the order counts; the other was meant for an epoch that has ended.
+/// The first change in the order counts. The other one names an epoch that has ended.
 fn of_two_changes_that_race_one_happens<P: Case>() {
-    for seed in 0..20 {
+    for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
         cluster.serves(1, 1);
         let (one, other) = (change(0, swap(&[5], &[1])), change(0, swap(&[6], &[2])));
@@ -104,12 +102,11 @@ fn of_two_changes_that_race_one_happens<P: Case>() {
         assert!(cluster.run_until(20_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1)), "seed {seed}");
         cluster.run(3_000);
         let members: std::collections::BTreeSet<_> =
-            (1..=4).map(|node| cluster.node(node).replica.members().voters.clone()).collect();
+            (1..=4).map(|node| cluster.replica(node).members().voters.clone()).collect();
         assert_eq!(members.len(), 1);
         let voters = members.into_iter().next().expect("one");
         assert!(voters == ids(&[2, 3, 4, 5]) || voters == ids(&[1, 3, 4, 6]), "{voters:?}");
         assert!((1..=4).all(|node| cluster.epoch(node) == 1));
-        cluster.settings.voters = voters;
         cluster.serves(1, 2);
         cluster.assert_one_state();
     }
@@ -122,7 +119,7 @@ fn a_change_that_was_meant_for_an_old_epoch_changes_nothing<P: Case>() {
     cluster.serves(1, 1);
     cluster.run(3_000);
     assert_eq!((cluster.epoch(3), cluster.epoch(6)), (1, 0));
-    assert!(cluster.noted(3, |event| matches!(event, Event::ChangeVoid { .. })));
+    assert!(cluster.epoch_events(3, |event| matches!(event, Event::ChangeVoid { .. })) > 0);
     cluster.change_to(1, swap(&[6], &[2]));
     cluster.serves(1, 2);
 }
@@ -137,7 +134,7 @@ fn a_change_that_makes_no_sense_changes_nothing<P: Case>() {
     assert!((1..=4).all(|node| cluster.epoch(node) == 0));
 }
 
-/// It is dropped where it comes in, and where a liar orders it all the same nothing comes of it.
+/// A replica drops such a request on arrival. If a liar orders it anyway, it has no effect.
 fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     for client in [ClientId(7), crate::replica::request::client_of(n(3))] {
@@ -152,7 +149,7 @@ fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
         cluster.serves(1, 1);
     }
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused));
+    assert!(cluster.epoch_events(1, |event| *event == Event::ChangeRefused) > 0);
     let forged = Request { epoch: 0, change: swap(&[5], &[1]) };
     let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(n(3))));
     cluster.hand_to_all(&Arc::new(forged));
@@ -161,9 +158,10 @@ fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
 }
 
 impl<P: Case> Cluster<P> {
-    /// Each request of clients stands in what was applied, and no more often than its protocol may order it.
+    /// Asserts that each request is applied, and at most as often as its protocol may order it.
     fn assert_each_executed_once(&self, clients: std::ops::RangeInclusive<u64>) {
-        let times = |of: (u64, u64)| self.ordered.values().filter(|ordered| **ordered == of).count();
+        let times =
+            |of: (u64, u64)| self.applied.values().filter(|entry| (entry.client.0, entry.number.0) == of).count();
         for of in clients.flat_map(|client| [(client, 1), (client, 2)]) {
             assert!((1..=P::ORDERED_AT_MOST).contains(&times(of)), "{of:?} stands {} times", times(of));
         }

@@ -1,10 +1,10 @@
-//! Who was away while voters changed.
+//! Replicas that miss a change of voters.
 
 use super::*;
 
-/// Down over several changes, and one of them its own removal and return.
+/// A voter is down during four changes.
 fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
-    for seed in 0..10 {
+    for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(3, seed);
         cluster.serves(1, 1);
         cluster.crash(4);
@@ -13,14 +13,13 @@ fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
             cluster.serves(1, 2 + epoch);
         }
         cluster.restart(4);
-        let done = cluster.run_until(10_000, |cluster| cluster.epoch(4) == 4);
-        assert!(done, "seed {seed}: it is in epoch {}", cluster.epoch(4));
+        cluster.wait_for(10_000, |cluster| cluster.epoch(4) == 4);
         cluster.serves(1, 10);
         cluster.assert_one_state();
     }
 }
 
-/// More proofs than go in one message.
+/// The chain has more proofs than one message holds.
 fn a_long_chain_is_followed_message_by_message<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     cluster.crash(6);
@@ -31,12 +30,12 @@ fn a_long_chain_is_followed_message_by_message<P: Case>() {
     cluster.serves(1, 1);
     cluster.restart(6);
     cluster.change_to(20, swap(&[6], &[1]));
-    assert_eq!(cluster.node(6).replica.proofs().len(), 21);
+    assert_eq!(cluster.replica(6).proofs().len(), 21);
     cluster.serves(1, 2);
     cluster.assert_one_state();
 }
 
-/// Nothing was sent to it, it has an empty store, and its first vote is asked for by nobody.
+/// The new voter was down during the change, and has an empty store.
 fn a_new_voter_without_state_fetches_it_and_votes<P: Case>() {
     let mut cluster = cluster::<P>(1, 4);
     for number in 1..=20 {
@@ -44,29 +43,28 @@ fn a_new_voter_without_state_fetches_it_and_votes<P: Case>() {
     }
     cluster.crash(5);
     cluster.reconfigure(0, swap(&[5], &[4]));
-    assert!(cluster.run_until(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1)));
-    cluster.settings.voters = ids(&[1, 2, 3, 5]);
+    cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
     cluster.serves(1, 21);
     cluster.restart(5);
     cluster.assert_one_state();
-    assert!(cluster.noted(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })));
+    assert!(cluster.epoch_events(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })) > 0);
     cluster.crash(1);
     cluster.serves(1, 22);
 }
 
-/// A replica that lost its vote says so to nobody, and takes part in nothing.
+/// A removed replica sends no vote and appends nothing.
 fn a_removed_replica_orders_nothing_any_more<P: Case>() {
     let mut cluster = cluster::<P>(1, 5);
     cluster.serves(1, 1);
     cluster.change_to(0, swap(&[5], &[1]));
     cluster.run(3_000);
-    let before = cluster.node(1).replica.instance().last_index();
-    let said = |cluster: &Cluster<P>| cluster.said.keys().filter(|(node, _)| *node == n(1)).count();
+    let before = cluster.replica(1).instance().last_index();
+    let said = |cluster: &Cluster<P>| cluster.promised.keys().filter(|(node, _)| *node == n(1)).count();
     let votes = said(&cluster);
     for number in 2..=6 {
         cluster.serves(1, number);
     }
-    assert_eq!(cluster.node(1).replica.instance().last_index(), before);
+    assert_eq!(cluster.replica(1).instance().last_index(), before);
     assert_eq!(said(&cluster), votes);
     cluster.restart(1);
     cluster.run(3_000);
@@ -74,7 +72,7 @@ fn a_removed_replica_orders_nothing_any_more<P: Case>() {
     assert_eq!(said(&cluster), votes);
 }
 
-/// It comes back two epochs later with what it had.
+/// It returns two epochs later with its old store.
 fn a_removed_replica_can_get_its_vote_back<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     cluster.serves(1, 1);
@@ -87,21 +85,17 @@ fn a_removed_replica_can_get_its_vote_back<P: Case>() {
     cluster.serves(1, 4);
 }
 
-/// Nobody in the new epoch tells it, for its proofs are cut; the others go on, and it comes along when they mend.
+/// A voter is cut off during the change. The others continue, and it follows when its links heal.
 fn one_that_hears_nothing_of_the_end_gets_there_by_the_proof<P: Case>() {
     let mut cluster = cluster::<P>(1, 7);
     cluster.serves(1, 1);
-    for other in [1, 2, 4, 5] {
-        cluster.cut.insert((n(other), n(3)));
-        cluster.cut.insert((n(3), n(other)));
-    }
+    cluster.cut_off(&[3]);
     cluster.reconfigure(0, swap(&[5], &[4]));
-    assert!(cluster.run_until(10_000, |cluster| [1, 2, 5].into_iter().all(|node| cluster.epoch(node) == 1)));
-    cluster.settings.voters = ids(&[1, 2, 3, 5]);
+    cluster.wait_for(10_000, |cluster| [1, 2, 5].into_iter().all(|node| cluster.epoch(node) == 1));
     cluster.serves(1, 2);
     assert_eq!(cluster.epoch(3), 0);
     cluster.cut.clear();
-    assert!(cluster.run_until(5_000, |cluster| cluster.epoch(3) == 1));
+    cluster.wait_for(5_000, |cluster| cluster.epoch(3) == 1);
     cluster.assert_one_state();
 }
 

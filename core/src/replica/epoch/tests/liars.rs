@@ -1,13 +1,12 @@
-//! What liars say about epochs.
+//! Lies about epochs.
 
 use super::*;
-use crate::crypto::Signer as _;
 use crate::quorum::Byzantine;
 use crate::replica::epoch::{EndVote, EpochProof, MAX_EPOCH, Message, proof};
 use crate::replica::{Certificate, Checkpoint};
 use crate::types::{LogIndex, Sequence, Term, Wall};
 
-fn checkpoint(members: &Membership) -> Checkpoint {
+pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
     Checkpoint {
         sequence: Sequence(3),
         index: LogIndex(3),
@@ -20,16 +19,15 @@ fn checkpoint(members: &Membership) -> Checkpoint {
     }
 }
 
-/// A proof to `epoch` that these have signed; whose signature is not the signer's own is made up.
-fn proof<P: Case>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
-    let config = P::config(settings(4), Switches::all_on());
-    let domain = P::setting(&config).domain_of(epoch);
+/// A proof of `epoch` in the names of `by`. The signatures of `forged` are false.
+pub(super) fn proof<P: Case>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
+    let domain = domain::<P>(epoch);
     let checkpoint = checkpoint(members);
-    let sign = |id: &u32| {
+    let signed = |id: &u32| {
         let own = if forged.contains(id) { 99 } else { *id };
-        (n(*id), TestSigner(Identity::Node(n(own))).sign(&proof::statement(&checkpoint, &domain)))
+        (n(*id), sign(n(own), &proof::statement(&checkpoint, &domain)))
     };
-    let certificate = Certificate::of(by.iter().map(sign), 4);
+    let certificate = Certificate::of(by.iter().map(signed), 4);
     Arc::new(EpochProof { epoch, checkpoint, members: members.clone(), certificate })
 }
 
@@ -45,8 +43,8 @@ fn proofs_that_too_few_have_signed_or_that_are_forged_lead_nowhere<P: Case>() {
     let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*sound).clone() };
     let learners = Membership { learners: ids(&[6]), ..new.clone() };
     let twice = {
-        let domain = P::setting(&P::config(settings(4), Switches::all_on())).domain_of(1);
-        let signature = TestSigner(Identity::Node(n(4))).sign(&proof::statement(&checkpoint(&new), &domain));
+        let domain = domain::<P>(1);
+        let signature = sign(n(4), &proof::statement(&checkpoint(&new), &domain));
         let doubled = postcard::to_allocvec(&vec![(n(4), signature), (n(4), signature), (n(4), signature)]);
         let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
         EpochProof { certificate, ..(*sound).clone() }
@@ -68,37 +66,36 @@ fn proofs_that_too_few_have_signed_or_that_are_forged_lead_nowhere<P: Case>() {
         cluster.run(200);
         assert!((1..=5).all(|node| cluster.epoch(node) == 0), "{false_proof:?}");
     }
-    assert!(cluster.noted(1, |event| matches!(event, Event::ProofRefused { .. })));
+    assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRefused { .. })) > 0);
     let quorum = Byzantine::of(&old.voters, false);
     assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the true one would lead on");
     cluster.serves(1, 2);
 }
 
-/// Each proof is verified with the voters of the one before it, and no other.
+/// Only the voters of the previous epoch can sign a proof.
 fn a_chain_with_one_false_proof_is_followed_up_to_there<P: Case>() {
     let mut cluster = cluster::<P>(4, 2);
     let (new, newer) = (Membership::of(ids(&[5, 6, 7, 8])), Membership::of(ids(&[4])));
     let chain = vec![
         proof::<P>(1, &new, &[1, 2, 3], &[]),
-        // Signed by a quorum of the first voters, who have no say in the second epoch.
+        // A quorum of the first voters signs this one, but they do not vote in the second epoch.
         proof::<P>(2, &newer, &[1, 2, 3], &[]),
     ];
     send(&mut cluster, 4, 5, Message::Proofs(chain));
     cluster.run(50);
-    assert_eq!((cluster.epoch(5), cluster.node(5).replica.members()), (1, &new));
+    assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new));
 }
 
-/// It is as if it had said nothing: the others are a quorum.
+/// A false vote counts as none, and the others are a quorum.
 fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
-    for seed in 0..10 {
+    for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.liars.insert(n(1));
         cluster.tamper = Some(Box::new(|from, _, message| match P::see(&message) {
             super::super::Seen::Epoch(Message::EndVote(vote)) if from == n(1) => {
-                let config = P::config(settings(4), Switches::all_on());
-                let domain = P::setting(&config).domain_of(vote.epoch);
+                let domain = domain::<P>(vote.epoch);
                 let checkpoint = Checkpoint { digest: Digest(9), ..vote.checkpoint };
-                let signature = TestSigner(Identity::Node(n(1))).sign(&proof::statement(&checkpoint, &domain));
+                let signature = sign(n(1), &proof::statement(&checkpoint, &domain));
                 vec![P::about_epochs(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
             }
             _ => vec![message],
@@ -110,16 +107,15 @@ fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
     }
 }
 
-/// What is said for its epoch by somebody without a vote in it counts for nothing, and far epochs cost nothing.
+/// The vote of a non-voter does not count, and messages of far epochs cost nothing.
 fn votes_of_strangers_and_of_far_epochs_count_for_nothing<P: Case>() {
     let mut cluster = cluster::<P>(1, 3);
     cluster.serves(1, 1);
     let new = Membership::of(ids(&[5]));
-    let config = P::config(settings(4), Switches::all_on());
     for (by, epoch) in [(5, 1), (4, 1), (4, 2), (4, MAX_EPOCH), (4, u64::MAX)] {
         let checkpoint = checkpoint(&new);
-        let domain = P::setting(&config).domain_of(epoch);
-        let signature = TestSigner(Identity::Node(n(by))).sign(&proof::statement(&checkpoint, &domain));
+        let domain = domain::<P>(epoch);
+        let signature = sign(n(by), &proof::statement(&checkpoint, &domain));
         for to in 1..=3 {
             send(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
             send(&mut cluster, by, to, Message::Here { epoch });

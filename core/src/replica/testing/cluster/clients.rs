@@ -1,11 +1,11 @@
-//! Clients: they ask, ask all where they hear nothing, and believe f+1 replicas that agree.
+//! Clients. A client believes f+1 matching replies, and repeats an unanswered request to all voters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Cluster, Happening, Subject};
 use crate::crypto::Identity;
-use crate::entry::{Class, Proposal, Tags};
+use crate::entry::Proposal;
 use crate::machine::kv::Operation;
 use crate::machine::session::Payload;
 use crate::protocol::{Input, Outcome};
@@ -14,57 +14,76 @@ use crate::replica::testing::CLUSTER;
 use crate::replica::{Bundle, Replies, Reply};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
-/// A request and what its client has heard.
-pub(crate) struct Asked {
-    pub(super) bundle: Arc<Bundle>,
+/// A bundle of requests and the replies to it, by request number.
+pub(super) struct Asked {
+    bundle: Arc<Bundle>,
     replies: BTreeMap<u64, Replies>,
-    answered: BTreeMap<u64, Reply>,
-    done_at: Option<u64>,
+    believed: BTreeMap<u64, Reply>,
+}
+
+impl Asked {
+    fn is_done(&self) -> bool {
+        self.believed.len() == self.bundle.proposals().len()
+    }
 }
 
 impl<S: Subject> Cluster<S> {
-    /// A client asks the first replica for so many things at once.
+    /// A client passes one bundle to the first voter.
     pub(crate) fn ask(&mut self, client: u64, numbers: &[u64]) {
-        let to = self.settings.voters[0];
-        self.ask_at(&[to], client, numbers);
+        self.ask_at(&self.voters()[..1], client, numbers);
     }
 
+    /// A client passes one bundle to these replicas, without delay or loss.
     pub(crate) fn ask_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
         let bundle = self.bundle(client, numbers);
-        let (replies, answered) = (BTreeMap::new(), BTreeMap::new());
-        let asked = Asked { bundle: Arc::clone(&bundle), replies, answered, done_at: None };
-        self.asked.insert((client, numbers[0]), asked);
-        for to in to {
-            self.request(*to, &bundle);
-        }
-        self.after(200_000, Happening::Retries { client, number: numbers[0] });
+        self.await_replies(&bundle);
+        to.iter().for_each(|to| self.request(*to, &bundle));
     }
 
+    /// A client sends one request to all voters over the network.
+    pub(crate) fn ask_all(&mut self, client: u64, number: u64) {
+        self.submit(self.bundle(client, &[number]));
+    }
+
+    /// A client sends this bundle to all voters over the network.
+    pub(crate) fn submit(&mut self, bundle: Arc<Bundle>) {
+        self.await_replies(&bundle);
+        self.broadcast(&bundle);
+    }
+
+    /// Verifies the signature of a bundle and passes it to a replica. No client waits for the replies.
     pub(crate) fn request(&mut self, to: NodeId, bundle: &Arc<Bundle>) {
-        if self.nodes[&to].is_down || self.deaf == Some((to, bundle.client())) {
-            return;
-        }
         let mut claims = Vec::new();
-        self.nodes[&to].replica.request_claims(bundle, &mut claims);
-        if self.verifier.verify(&claims).is_ok() {
+        self.nodes[&to].protocol().request_claims(bundle, &mut claims);
+        if self.deaf != Some((to, bundle.client())) && self.verifier.verify(&claims).is_ok() {
             self.step(to, Input::Requests(vec![Arc::clone(bundle)]));
         }
     }
 
-    /// Asks again, all of them.
-    pub(super) fn retry(&mut self, client: u64, number: u64) {
-        if self.is_done(client, number) || !self.clients_retry {
-            return;
-        }
-        let bundle = Arc::clone(&self.asked[&(client, number)].bundle);
-        for to in self.settings.voters.clone() {
-            if !self.rng.chance_ppm(self.network.loss_ppm) {
-                self.request(to, &bundle);
-            }
-        }
-        self.after(200_000, Happening::Retries { client, number });
+    fn await_replies(&mut self, bundle: &Arc<Bundle>) {
+        let asked = Asked { bundle: Arc::clone(bundle), replies: BTreeMap::new(), believed: BTreeMap::new() };
+        self.asked.insert((bundle.client().0, bundle.proposals()[0].number.0), asked);
+        self.plan_retry(Arc::clone(bundle));
     }
 
+    fn plan_retry(&mut self, bundle: Arc<Bundle>) {
+        if let Some(millis) = self.retry_ms {
+            self.plan(millis * 1_000, Happening::Retry(bundle));
+        }
+    }
+
+    pub(super) fn retry(&mut self, bundle: Arc<Bundle>) {
+        if self.retry_ms.is_some() && !self.is_done(bundle.client().0, bundle.proposals()[0].number.0) {
+            self.broadcast(&bundle);
+            self.plan_retry(bundle);
+        }
+    }
+
+    fn broadcast(&mut self, bundle: &Arc<Bundle>) {
+        self.voters().into_iter().for_each(|to| self.carry(Happening::Request { to, bundle: Arc::clone(bundle) }));
+    }
+
+    /// Request 1 opens the client's session, and the others set keys.
     pub(crate) fn bundle(&self, client: u64, numbers: &[u64]) -> Arc<Bundle> {
         let proposal = |number: &u64| {
             let key = format!("k{}", number % 5);
@@ -73,54 +92,46 @@ impl<S: Subject> Cluster<S> {
                 1 => Payload::Open.encode(),
                 _ => Payload::Command { session: LogIndex(0), acknowledged: RequestNumber(0), command }.encode(),
             };
-            let (number, class) = (RequestNumber(*number), Class::Critical);
-            Proposal { client: ClientId(client), number, class, tags: Tags::new(), payload }
+            Proposal::new(ClientId(client), RequestNumber(*number), payload)
         };
-        let signer = (self.sign)(Identity::Client(ClientId(client)));
+        let signer = (self.client_key)(Identity::Client(ClientId(client)));
         let proposals = numbers.iter().map(proposal).collect();
         Arc::new(Bundle::signed(CLUSTER, proposals, &*signer))
     }
 
-    /// Whether a client believes that all of this is done.
+    /// Whether the client has answers to the whole bundle that starts with this number.
     pub(crate) fn is_done(&self, client: u64, number: u64) -> bool {
-        self.asked[&(client, number)].done_at.is_some()
-    }
-
-    /// What a client believes of a request, with f+1 replicas that agree.
-    pub(crate) fn belief(&self, client: u64, number: u64) -> Option<&Reply> {
-        self.asked.values().find_map(|asked| asked.answered.get(&number).filter(|reply| reply.client.0 == client))
+        self.asked[&(client, number)].is_done()
     }
 
     pub(crate) fn all_done(&self) -> bool {
-        self.asked.values().all(|asked| asked.done_at.is_some())
+        self.asked.values().rev().all(Asked::is_done)
     }
 
-    /// What clients believe.
-    pub(crate) fn believed(&self) -> impl Iterator<Item = &Reply> {
-        self.asked.values().flat_map(|asked| asked.answered.values())
+    /// The number of bundles that still lack an answer.
+    pub(crate) fn unanswered(&self) -> usize {
+        self.asked.values().filter(|asked| !asked.is_done()).count()
     }
 
-    pub(super) fn answer(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
+    /// The replies that clients believe.
+    pub(crate) fn believed(&self) -> Vec<Reply> {
+        self.asked.values().flat_map(|asked| asked.believed.values().cloned()).collect()
+    }
+
+    pub(super) fn hear_answer(&mut self, outcome: Outcome) {
         let Outcome::Replied(reply) = outcome else { return };
-        if self.verifier.verify(&[reply.claim(CLUSTER)]).is_err() {
-            return;
-        }
+        self.verifier.verify(&[reply.claim(CLUSTER)]).expect("replicas sign their replies");
         if *self.batches.entry(reply.index).or_insert(reply.batch) != reply.batch {
             self.contradictions.push(format!("{} names another batch for entry {}", reply.by, reply.index));
         }
-        let now = self.now;
-        let needed = one_honest(self.settings.voters.len() as u32);
-        for asked in self.asked.values_mut().filter(|asked| asked.bundle.client() == client) {
-            if asked.bundle.proposals().iter().any(|proposal| proposal.number == number) {
-                let replies = asked.replies.entry(number.0).or_default();
-                if let Some(believed) = replies.take((*reply).clone(), needed) {
-                    // Its first belief: a request that is ordered twice is answered twice.
-                    asked.answered.entry(number.0).or_insert_with(|| believed.clone());
-                }
-                if asked.answered.len() == asked.bundle.proposals().len() {
-                    asked.done_at.get_or_insert(now);
-                }
-            }
+        let (needed, client, number) = (one_honest(self.voters().len() as u32), reply.client.0, reply.number.0);
+        let mut earlier = self.asked.range_mut((client, 0)..=(client, number)).rev().map(|(_, asked)| asked);
+        let holds = |asked: &&mut Asked| asked.bundle.proposals().iter().any(|request| request.number.0 == number);
+        if let Some(asked) = earlier.find(holds)
+            && let Some(believed) = asked.replies.entry(number).or_default().take(*reply, needed)
+        {
+            // A request that is ordered twice is answered twice. The first answer counts.
+            asked.believed.entry(number).or_insert_with(|| believed.clone());
         }
     }
 }

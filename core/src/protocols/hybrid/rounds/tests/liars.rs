@@ -1,15 +1,16 @@
-//! Random lies of up to f replicas, under their own keys: the honest agree, and after calm they go on.
+//! Up to f replicas lie at random under their own keys. The others agree, and are live once the network is calm.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::safety::{domain, sign};
-use super::{Cluster, Message};
+use super::safety::domain;
+use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256};
 use crate::protocols::hybrid::rounds::{Ack, ChainLink, Lead, Mark, Vote, Wish};
 use crate::replica::Batch;
-use crate::replica::testing::cluster::{Tamper, n};
+use crate::replica::testing::cluster::Liar;
+use crate::replica::testing::{claims, sign};
 use crate::rng::Rng;
+use crate::rules::Switches;
 use crate::types::{NodeId, Sequence, Term, Wall};
 
 fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) -> Ack {
@@ -31,7 +32,7 @@ fn lies_in_mark(rng: &mut Rng, mark: Mark) -> Mark {
     }
 }
 
-/// One lie instead of a message, of an instance with this domain.
+/// Replaces a message of the instance that has this domain with lies.
 pub(in crate::protocols::hybrid) fn lie(rng: &mut Rng, domain: &Domain, by: NodeId, message: Message) -> Vec<Message> {
     match message {
         Message::Append(mut append) => {
@@ -103,53 +104,23 @@ pub(in crate::protocols::hybrid) fn lie(rng: &mut Rng, domain: &Domain, by: Node
     }
 }
 
-/// Lies of these replicas: some are left out, some are other words, some are old ones once more.
-pub(super) fn lies(seed: u64, liars: Vec<NodeId>) -> Tamper<Message> {
-    let mut rng = Rng::new(seed, 99);
-    let mut old: Vec<Message> = Vec::new();
-    Box::new(move |from, _, message| {
-        if !liars.contains(&from) {
-            return vec![message];
-        }
-        if old.len() < 200 {
-            old.push(message.clone());
-        }
-        match rng.below(10) {
-            _ if matches!(message, Message::Chunk(_)) => lie(&mut rng, &domain(), from, message),
-            0..=2 => vec![],
-            3..=5 => lie(&mut rng, &domain(), from, message),
-            6 => {
-                let again = rng.below(old.len() as u64) as usize;
-                vec![message, old[again].clone()]
-            }
-            _ => vec![message],
-        }
-    })
+impl Liar for Rounds<Switches> {
+    fn lie(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
+        lie(rng, &domain(), by, message)
+    }
+
+    fn is_rare(message: &Message) -> bool {
+        matches!(message, Message::Chunk(_))
+    }
 }
 
 #[test]
 fn whatever_one_of_four_says_the_others_agree_and_go_on() {
-    let mut seen = BTreeSet::new();
-    for seed in 0..300 {
-        let mut cluster = Cluster::new(4, seed);
-        let liar = n(1 + (seed % 4) as u32);
-        cluster.liars.insert(liar);
-        cluster.tamper = Some(lies(seed, vec![liar]));
-        cluster.rough_run(25);
-        seen.append(&mut cluster.seen);
-    }
-    for kind in ["LinkRefused", "Forged", "Ignored", "TransferSpoilt", "TermEntered"] {
-        assert!(seen.contains(kind), "no run has {kind}: {seen:?}");
-    }
+    let kinds = ["LinkRefused", "Forged", "Ignored", "TransferSpoilt", "TermEntered"];
+    claims::rough_runs(300, 25, |seed| Cluster::new(4, seed).with_f_liars(), &kinds);
 }
 
 #[test]
 fn whatever_two_of_seven_say_the_others_agree_and_go_on() {
-    for seed in 0..80 {
-        let mut cluster = Cluster::new(7, seed);
-        let liars = vec![n(1 + (seed % 7) as u32), n(1 + ((seed + 1 + seed / 7 % 5) % 7) as u32)];
-        cluster.liars.extend(liars.iter().copied());
-        cluster.tamper = Some(lies(seed, liars));
-        cluster.rough_run(25);
-    }
+    claims::rough_runs(80, 25, |seed| Cluster::new(7, seed).with_f_liars(), &[]);
 }

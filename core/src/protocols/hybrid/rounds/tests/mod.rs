@@ -1,4 +1,4 @@
-//! Do the two rounds hold what they promise?
+//! Tests of the hybrid's two rounds, without the switch to PBFT.
 
 mod liars;
 mod runs;
@@ -7,36 +7,17 @@ mod stopping;
 
 pub(in crate::protocols::hybrid) use liars::lie;
 
-use crate::crypto::{Claim, Hash256};
+use crate::crypto::Claim;
 use crate::protocol::{Effects, Input, Protocol, Status};
 use crate::protocols::hybrid::rounds::{HardState, Message, Rounds};
-use crate::protocols::pbft::{Config, Settings};
+use crate::protocols::pbft::Config;
 use crate::replica::Bundle;
-use crate::replica::testing::cluster::{self, Subject, test_config};
+use crate::replica::testing::cluster;
 use crate::rules::Switches;
 use crate::storage::DiskImage;
 use crate::types::{Mono, NodeId, Now};
 
 type Cluster = cluster::Cluster<Rounds<Switches>>;
-
-impl Subject for Rounds<Switches> {
-    fn config(settings: Settings, rules: Switches) -> Self::Config {
-        test_config(settings, rules)
-    }
-
-    fn says(message: &Message) -> Option<(Vec<u64>, Hash256)> {
-        let of = |mark: super::Mark| (vec![1, mark.term.0, mark.sequence.0], mark.hash);
-        match message {
-            Message::Append(append) => Some(of(append.ack.mark)),
-            Message::Ack(ack) => Some(of(ack.mark)),
-            Message::Vote(vote) => {
-                let mark = vote.prepared.as_ref().map_or(Hash256::ZERO, |prepared| prepared.mark.hash);
-                Some((vec![2, vote.term.0], mark))
-            }
-            _ => None,
-        }
-    }
-}
 
 impl Protocol for Rounds<Switches> {
     type Detail = ();

@@ -1,24 +1,21 @@
-//! Each guard: what holds with it, and breaks without it.
+//! Each rule of the two rounds: a script that is harmless with it, and breaks safety or liveness without it.
 
-use std::cell::RefCell;
-use std::rc::Rc;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Cluster, Message, Rounds};
-use crate::crypto::{Domain, Hash256, Identity, Signature, Signer as _, Statement};
+use crate::crypto::{Domain, Hash256, Signature};
 use crate::protocols::hybrid::rounds::{Ack, Append, ChainLink, Committed, Decided, Lead, Mark, Prepared, Vote, Wish};
 use crate::replica::Batch;
-use crate::replica::testing::TestSigner;
-use crate::replica::testing::cluster::{Tamper, n, settings, test_config};
+use crate::replica::testing::claims::{breaks_without, stops_without};
+use crate::replica::testing::cluster::{Tamper, n};
+use crate::replica::testing::sign;
+use crate::replica::testing::subjects::{Subject as _, settings};
 use crate::rules::{Rule, Switches};
 use crate::types::{ClientId, NodeId, Sequence, Term, Wall};
 
 pub(super) fn domain() -> Domain {
-    Rounds::domain(&test_config(settings(4), Switches::all_on()))
-}
-
-pub(super) fn sign(by: NodeId, statement: &Statement) -> Signature {
-    TestSigner(Identity::Node(by)).sign(statement)
+    Rounds::domain(&Rounds::config(settings(4), Switches::all_on()))
 }
 
 fn ack(by: u32, mark: Mark, named: Option<Mark>) -> Ack {
@@ -36,7 +33,7 @@ fn append(by: u32, mark: Mark, links: &[&Arc<ChainLink>]) -> Append {
     Append { ack: ack(by, mark, None), links, prepared: None, committed: None }
 }
 
-/// A link of nothing but a log time, as a liar makes it.
+/// A liar's link, which holds only a log time.
 fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<ChainLink>>, time: u64) -> Arc<ChainLink> {
     let batch = Batch::new(Some(Wall(cluster.now + time)), Vec::new());
     let (sequence, previous) = after.map_or((1, Hash256::ZERO), |after| (after.sequence().0 + 1, after.hash()));
@@ -47,205 +44,152 @@ fn mark(term: u64, link: &ChainLink) -> Mark {
     Mark { term: Term(term), sequence: link.sequence(), hash: link.hash() }
 }
 
-/// What others have sent to a replica that the test plays itself.
-#[derive(Clone, Default)]
-struct Heard(Rc<RefCell<Vec<(NodeId, Message)>>>);
+impl Cluster {
+    /// The test takes the place of this replica: it reads the messages to it, and posts its own.
+    fn play(&mut self, liar: u32) {
+        self.crash(liar);
+        self.liars.insert(n(liar));
+    }
 
-impl Heard {
-    fn acks(&self, of: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
-        let mut list: Vec<(NodeId, Ack)> = Vec::new();
-        for (from, message) in self.0.borrow().iter() {
+    /// The messages to the replica that the test plays.
+    fn heard(&self) -> impl Iterator<Item = (NodeId, &Message)> {
+        self.sent.iter().filter(|(_, to, _)| self.liars.contains(to)).map(|(from, _, message)| (*from, message))
+    }
+
+    fn heard_appends(&self) -> impl Iterator<Item = (NodeId, &Append)> {
+        self.heard().filter_map(|(from, message)| match message {
+            Message::Append(append) => Some((from, &**append)),
+            _ => None,
+        })
+    }
+
+    /// The liar's own acknowledgement, and the first matching one of each other replica.
+    fn acks(&self, liar: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
+        let mut acks = BTreeMap::from([(n(liar), own)]);
+        for (from, message) in self.heard() {
             if let Message::Ack(ack) = message
-                && of(ack)
-                && list.iter().all(|(known, _)| known != from)
+                && matches(ack)
             {
-                list.push((*from, **ack));
+                acks.entry(from).or_insert(**ack);
             }
         }
-        list.sort_by_key(|(from, _)| *from);
-        list
+        acks.into_iter().collect()
     }
 
-    fn prepared(&self, own: (u32, Ack)) -> Arc<Prepared> {
-        let mut acks = self.acks(|ack| ack.mark == own.1.mark);
-        acks.push((n(own.0), own.1));
-        acks.sort_by_key(|(from, _)| *from);
-        Arc::new(Prepared { mark: own.1.mark, acks })
+    /// The liar's certificate of the first round.
+    fn prepared(&self, liar: u32, mark: Mark) -> Arc<Prepared> {
+        Arc::new(Prepared { mark, acks: self.acks(liar, ack(liar, mark, None), |ack| ack.mark == mark) })
     }
 
-    fn committed(&self, own: (u32, Ack)) -> Arc<Committed> {
-        let named = own.1.named;
-        let mut acks = self.acks(|ack| ack.named == named);
-        acks.push((n(own.0), own.1));
-        acks.sort_by_key(|(from, _)| *from);
-        Arc::new(Committed { mark: named.expect("what is named"), acks })
+    /// The liar's certificate of the second round. Its own acknowledgement is at `top`.
+    fn committed(&self, liar: u32, top: Mark, mark: Mark) -> Arc<Committed> {
+        let acks = self.acks(liar, ack(liar, top, Some(mark)), |ack| ack.named == Some(mark));
+        Arc::new(Committed { mark, acks })
     }
-}
 
-/// The test plays this replica: it hears what is sent to it, and says what it likes.
-fn play(
-    cluster: &mut Cluster,
-    liar: u32,
-    mut then: impl FnMut(NodeId, NodeId, Message) -> Vec<Message> + 'static,
-) -> Heard {
-    cluster.crash(liar);
-    cluster.liars.insert(n(liar));
-    let heard = Heard::default();
-    let hears = heard.clone();
-    cluster.tamper = Some(Box::new(move |from, to, message| {
-        if to == n(liar) {
-            hears.0.borrow_mut().push((from, message.clone()));
-        }
-        then(from, to, message)
-    }));
-    heard
-}
-
-fn cut_off(cluster: &mut Cluster, node: u32) {
-    for other in (1..=4).filter(|other| *other != node) {
-        cluster.cut.extend([(n(node), n(other)), (n(other), n(node))]);
+    /// Posts a message to these replicas, and waits for their answers.
+    fn say(&mut self, liar: u32, to: &[u32], message: Message) {
+        to.iter().for_each(|to| self.post(n(liar), n(*to), message.clone()));
+        self.run(10);
     }
-}
 
-/// `rule` off breaks agreement under this script, and on it holds.
-fn breaks_without(rule: Rule, script: impl Fn(Cluster) -> Cluster) {
-    assert!(script(Cluster::new(4, 1)).agrees(), "{}: holds with it", rule.name());
-    assert!(!script(Cluster::without(4, 1, rule)).agrees(), "{}: breaks without", rule.name());
-}
-
-/// `rule` off stops the cluster under this script, and with it all is done.
-fn stops_without(rule: Rule, script: impl Fn(Cluster) -> Cluster) {
-    let with = script(Cluster::new(4, 1));
-    with.assert_agreement();
-    assert!(with.all_done(), "{}: lives with it", rule.name());
-    assert!(!script(Cluster::without(4, 1, rule)).all_done(), "{}: stops without", rule.name());
+    fn say_append(&mut self, liar: u32, to: &[u32], append: Append) {
+        self.say(liar, to, Message::Append(Box::new(append)));
+    }
 }
 
 /// Any two quorums share an honest replica; two halves do not.
 #[test]
 fn halves_that_do_not_hear_each_other_are_no_quorums() {
-    breaks_without(Rule::HybridQuorum, |mut cluster| {
-        for (a, b) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
-            cluster.cut.extend([(n(a), n(b)), (n(b), n(a))]);
-        }
+    breaks_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
+        cluster.cut_off(&[1, 2]);
         cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
         cluster.run(5_000);
-        cluster
     });
 }
 
-/// docs/hybrid.md: one acknowledgement round at 2f+1 is not enough. The leader lies: what three have acknowledged
-/// is shown to one of them, and the votes of the other three show nothing of it.
+/// docs/hybrid.md: one round of 2f+1 acknowledgements is not enough. A lying leader shows the certificate to one
+/// replica, and the votes of the other three do not contain it.
 #[test]
 fn one_round_of_acknowledgements_loses_what_it_has_committed() {
-    breaks_without(Rule::HybridTwoRounds, |mut cluster| {
-        let heard = play(&mut cluster, 1, |_, _, message| vec![message]);
-        let first = link(&cluster, 0, None, 1);
+    breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
+        cluster.play(1);
+        let first = link(cluster, 0, None, 1);
         let top = mark(0, &first);
-        for to in [2, 3] {
-            cluster.post(n(1), n(to), Message::Append(Box::new(append(1, top, &[&first]))));
-        }
-        cluster.run(10);
-        let prepared = Some(heard.prepared((1, ack(1, top, None))));
-        assert_eq!(prepared.as_ref().map(|prepared| prepared.acks.len()), Some(3));
-        cluster.post(n(1), n(2), Message::Append(Box::new(Append { prepared, ..append(1, top, &[]) })));
-        cluster.run(10);
-        cut_off(&mut cluster, 2);
+        cluster.say_append(1, &[2, 3], append(1, top, &[&first]));
+        let prepared = cluster.prepared(1, top);
+        assert_eq!(prepared.acks.len(), 3);
+        cluster.say_append(1, &[2], Append { prepared: Some(prepared), ..append(1, top, &[]) });
+        cluster.cut_off(&[2]);
         cluster.ask_at(&[3, 4].map(n), 1, &[1]);
-        cluster.run_until(4_000, |cluster| cluster.node(3).replica.term() == Term(2));
+        cluster.run_until(4_000, |cluster| cluster.replica(3).term() == Term(2));
         cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
         cluster.run(20);
-        let second = heard.0.borrow().iter().find_map(|(from, message)| match message {
-            Message::Append(append) if *from == n(3) && !append.links.is_empty() => Some(append.ack.mark),
-            _ => None,
-        });
-        let second = second.expect("the third leads and has heard nothing of it");
+        let second = cluster.heard_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
+        let second = second.expect("replica 3 leads, and knows nothing of the first link").1.ack.mark;
         cluster.post(n(1), n(3), Message::Ack(Box::new(ack(1, second, None))));
         cluster.run(50);
-        cluster
     });
 }
 
-/// A leader that lies gives one follower two histories, one after the other.
+/// A lying leader gives one follower two histories in turn.
 #[test]
 fn a_follower_takes_one_history_of_a_leader_in_a_term() {
-    breaks_without(Rule::HybridOneHashPerIndex, |mut cluster| {
-        let heard = play(&mut cluster, 1, |_, _, message| vec![message]);
-        let first = link(&cluster, 0, None, 1);
-        let others = [link(&cluster, 0, None, 2)];
-        let second = link(&cluster, 0, Some(&others[0]), 3);
-        let say = |cluster: &mut Cluster, to: &[u32], append: &Append| {
-            to.iter().for_each(|to| cluster.post(n(1), n(*to), Message::Append(Box::new(append.clone()))));
-            cluster.run(10);
-        };
+    breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
+        cluster.play(1);
+        let first = link(cluster, 0, None, 1);
+        let others = [link(cluster, 0, None, 2)];
+        let second = link(cluster, 0, Some(&others[0]), 3);
         for (links, to, told) in [(vec![&first], [2, 3], 2), (vec![&others[0], &second], [3, 4], 4)] {
             let top = mark(0, links.last().expect("a link"));
-            say(&mut cluster, &to, &append(1, top, &links));
-            let prepared = heard.prepared((1, ack(1, top, None)));
-            say(&mut cluster, &to, &Append { prepared: Some(prepared), ..append(1, top, &[]) });
-            let committed = heard.committed((1, ack(1, top, Some(top))));
-            say(&mut cluster, &[told], &Append { committed: Some(committed), ..append(1, top, &[]) });
+            cluster.say_append(1, &to, append(1, top, &links));
+            cluster.say_append(1, &to, Append { prepared: Some(cluster.prepared(1, top)), ..append(1, top, &[]) });
+            let committed = Some(cluster.committed(1, top, top));
+            cluster.say_append(1, &[told], Append { committed, ..append(1, top, &[]) });
         }
-        cluster
     });
 }
 
-/// Raft paper, Figure 8, with certificates: what is prepared in term 0 is hidden from the votes for term 1, shown
-/// afterwards, and named there; another history is prepared and named in term 1 by the same replicas.
+/// Raft paper, Figure 8, with certificates. A liar hides a certificate of term 0 from the votes for term 1, and shows
+/// it afterwards, so that the followers name it. The same followers then prepare and name another history.
 #[test]
 fn a_certificate_of_an_older_term_is_not_committed_by_being_named() {
-    breaks_without(Rule::HybridCommitOwnTerm, |mut cluster| {
-        let heard = play(&mut cluster, 2, |from, to, message| match message {
+    breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
+        cluster.play(2);
+        cluster.tamper = Some(Box::new(|from, to, message| match message {
             Message::Append(mut append) if from == n(1) && to == n(3) => {
                 append.prepared = None;
                 vec![Message::Append(append)]
             }
             Message::Append(_) if from == n(1) && to == n(4) => vec![],
             message => vec![message],
-        });
+        }));
         cluster.ask(1, &[1]);
         cluster.run(10);
-        let first = heard.0.borrow().iter().find_map(|(_, message)| match message {
-            Message::Append(append) => append.links.first().cloned(),
-            _ => None,
-        });
+        let first = cluster.heard_appends().find_map(|(_, append)| append.links.first().cloned());
         let first = first.expect("the leader's link");
-        cluster.post(n(2), n(1), Message::Ack(Box::new(ack(2, mark(0, &first), None))));
-        cluster.run(10);
-        let hidden = heard.0.borrow().iter().find_map(|(_, message)| match message {
-            Message::Append(append) => append.prepared.clone(),
-            _ => None,
-        });
+        cluster.say(2, &[1], Message::Ack(Box::new(ack(2, mark(0, &first), None))));
+        let hidden = cluster.heard_appends().find_map(|(_, append)| append.prepared.clone());
         let hidden = hidden.expect("the certificate of term 0");
-        cut_off(&mut cluster, 1);
+        cluster.cut_off(&[1]);
         cluster.ask_at(&[3, 4].map(n), 2, &[1]);
-        let voted = |(_, message): &(NodeId, Message)| matches!(message, Message::Vote(vote) if vote.term == Term(1));
-        cluster.run_until(2_000, |_| heard.0.borrow().iter().filter(|said| voted(said)).count() >= 2);
-        let mut votes = vec![vote(2, 1, None), vote(3, 1, None), vote(4, 1, None)];
-        votes.sort_by_key(|vote| vote.by);
-        let second = link(&cluster, 1, None, 5_000);
-        let top = mark(1, &second);
-        let say = |cluster: &mut Cluster, message: Message| {
-            [3, 4].iter().for_each(|to| cluster.post(n(2), n(*to), message.clone()));
-            cluster.run(10);
-        };
-        say(&mut cluster, Message::Lead(Arc::new(Lead { term: Term(1), votes })));
-        let shown = Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) };
-        say(&mut cluster, Message::Append(Box::new(shown)));
-        let old = heard.committed((2, ack(2, top, Some(hidden.mark))));
+        let is_vote = |message: &Message| matches!(message, Message::Vote(vote) if vote.term == Term(1));
+        cluster.run_until(2_000, |cluster| cluster.heard().filter(|(_, message)| is_vote(message)).count() >= 2);
+        let second = link(cluster, 1, None, 5_000);
+        let (top, votes) = (mark(1, &second), [2, 3, 4].map(|by| vote(by, 1, None)).into());
+        cluster.say(2, &[3, 4], Message::Lead(Arc::new(Lead { term: Term(1), votes })));
+        cluster.say_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) });
+        let old = cluster.committed(2, top, hidden.mark);
         cluster.cut.clear();
-        cluster.post(n(2), n(1), Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
-        cluster.run(10);
-        cut_off(&mut cluster, 1);
-        let prepared = heard.prepared((2, ack(2, top, None)));
-        say(&mut cluster, Message::Append(Box::new(Append { prepared: Some(prepared), ..append(2, top, &[]) })));
-        let committed = heard.committed((2, ack(2, top, Some(top))));
-        say(&mut cluster, Message::Append(Box::new(Append { committed: Some(committed), ..append(2, top, &[]) })));
-        cluster
+        cluster.say(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
+        cluster.cut_off(&[1]);
+        cluster.say_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, top)), ..append(2, top, &[]) });
+        let committed = Some(cluster.committed(2, top, top));
+        cluster.say_append(2, &[3, 4], Append { committed, ..append(2, top, &[]) });
     });
 }
 
-/// The leader tells nobody that something is committed.
+/// The leader withholds its commit certificates, and sends no append at all to `hides_from`.
 fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     Box::new(move |from, to, message| match message {
         Message::Append(mut append) if from == n(1) => {
@@ -257,14 +201,13 @@ fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     })
 }
 
-/// The leader alone has executed what is committed, and is gone; its successor finds it in the votes.
-fn the_leader_alone_knows(mut cluster: Cluster) -> Cluster {
+/// Only the leader has executed a committed link, and is then cut off. Its successor finds the link in the votes.
+fn the_leader_alone_knows(cluster: &mut Cluster) {
     cluster.tamper = Some(tells_no_commits(&[]));
     cluster.ask(1, &[1]);
     cluster.run(60);
-    cut_off(&mut cluster, 1);
+    cluster.cut_off(&[1]);
     cluster.run(3_000);
-    cluster
 }
 
 #[test]
@@ -277,10 +220,10 @@ fn a_term_that_does_not_go_on_from_the_highest_certificate_loses_what_is_committ
     breaks_without(Rule::HybridGoesOnFromHighest, the_leader_alone_knows);
 }
 
-/// Two that said that they have it crash, and have it no more.
+/// Two followers acknowledge a link, crash, and lose it.
 #[test]
 fn what_is_acknowledged_is_durable() {
-    breaks_without(Rule::HybridPersistBeforeAck, |mut cluster| {
+    breaks_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
         cluster.tamper = Some(tells_no_commits(&[4]));
         cluster.slow = [2, 3].map(n).into();
         cluster.ask(1, &[1]);
@@ -290,20 +233,19 @@ fn what_is_acknowledged_is_durable() {
             cluster.crash_and_lose(node);
             cluster.restart(node);
         }
-        cut_off(&mut cluster, 1);
+        cluster.cut_off(&[1]);
         cluster.run(3_000);
-        cluster
     });
 }
 
-/// A cluster of one needs nobody else, and still commits no more than its disk knows.
+/// A cluster of one commits only the links that its disk holds.
 #[test]
 fn what_a_leader_says_to_itself_is_durable() {
     let committed_before_the_disk = |mut cluster: Cluster| {
         cluster.slow = [n(1)].into();
         cluster.ask(1, &[1]);
         cluster.run(40);
-        let committed = cluster.node(1).replica.committed();
+        let committed = cluster.replica(1).committed();
         cluster.slow.clear();
         cluster.run(20_000);
         assert!(cluster.all_done(), "the disk has it in the end");
@@ -314,16 +256,16 @@ fn what_a_leader_says_to_itself_is_durable() {
     assert_eq!(committed_before_the_disk(Cluster::without(1, 1, rule)), Sequence(1));
 }
 
-/// Two that have voted crash, forget it, and acknowledge in the term that they had left.
+/// Two replicas vote, crash, forget the vote, and acknowledge in the term that they had left.
 #[test]
 fn a_vote_is_durable_before_it_leaves() {
-    breaks_without(Rule::HybridPersistBeforeVote, |mut cluster| {
+    breaks_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
         cluster.tamper = Some(tells_no_commits(&[]));
-        cut_off(&mut cluster, 1);
+        cluster.cut_off(&[1]);
         cluster.cut.extend([(n(2), n(3)), (n(2), n(4))]);
         cluster.slow = [3, 4].map(n).into();
         cluster.ask_at(&[3, 4].map(n), 1, &[1]);
-        cluster.run_until(600, |cluster| cluster.node(2).replica.term() == Term(1));
+        cluster.run_until(600, |cluster| cluster.replica(2).term() == Term(1));
         cluster.run(20);
         cluster.slow.clear();
         for node in [3, 4] {
@@ -331,19 +273,18 @@ fn a_vote_is_durable_before_it_leaves() {
             cluster.restart(node);
         }
         cluster.cut.clear();
-        cut_off(&mut cluster, 2);
+        cluster.cut_off(&[2]);
         cluster.run(260);
         cluster.cut.clear();
-        cut_off(&mut cluster, 1);
+        cluster.cut_off(&[1]);
         cluster.run(4_000);
-        cluster
     });
 }
 
-/// What was prepared and hidden comes to light after all who had it have truncated it: its body is still somewhere.
+/// A hidden certificate appears after all its signers have truncated the link. They must still have its body.
 #[test]
 fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
-    stops_without(Rule::HybridKeepTruncated, |mut cluster| {
+    stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
         cluster.liars.insert(n(1));
         cluster.tamper = Some(Box::new(|from, to, message| match message {
             Message::Vote(vote) if from == n(4) && vote.term == Term(2) => vec![],
@@ -361,29 +302,27 @@ fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
         cluster.deaf = Some((n(4), ClientId(9)));
         cluster.ask(1, &[1]);
         cluster.run_until(12_000, Cluster::all_done);
-        cluster
     });
 }
 
 /// One liar wishes for ever higher terms.
 #[test]
 fn one_liars_wishes_move_nobody() {
-    stops_without(Rule::HybridWishesOfSeveral, |mut cluster| {
-        play(&mut cluster, 4, |_, _, message| vec![message]);
+    stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
+        cluster.play(4);
         cluster.ask_at(&[1, 2, 3].map(n), 1, &[1]);
         for term in 1..1_000 {
             let wish = Wish { term: Term(term), signature: sign(n(4), &Wish::statement(&domain(), Term(term))) };
             [1, 2, 3].iter().for_each(|to| cluster.post(n(4), n(*to), Message::Wishes(vec![(n(4), wish)])));
             cluster.run(1);
         }
-        cluster
     });
 }
 
-/// Trap 31: a leader that serves one client and not another is left all the same.
+/// Trap 31: the replicas leave a leader that serves one client and ignores another.
 #[test]
 fn only_the_execution_of_the_oldest_request_moves_the_timer() {
-    stops_without(Rule::HybridTimerOfOneRequest, |mut cluster| {
+    stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
         cluster.liars.insert(n(1));
         cluster.deaf = Some((n(1), ClientId(1)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
@@ -398,15 +337,14 @@ fn only_the_execution_of_the_oldest_request_moves_the_timer() {
             cluster.ask_at(&[1, 2, 3, 4].map(n), 2, &[number]);
             cluster.run(50);
         }
-        cluster
     });
 }
 
-/// Trap 31, 35: whatever a liar floods, what is kept of it is bounded.
+/// Traps 31 and 35: a replica keeps a bounded part of any flood.
 #[test]
 fn a_flood_of_words_takes_no_memory() {
     let mut cluster = Cluster::new(4, 1);
-    play(&mut cluster, 4, |_, _, message| vec![message]);
+    cluster.play(4);
     for at in 1..3_000u64 {
         let told = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
         let named = Mark { term: Term(0), sequence: Sequence(at), hash: Hash256([7; 32]) };
@@ -420,8 +358,8 @@ fn a_flood_of_words_takes_no_memory() {
         }
         cluster.run(1);
     }
-    let replica = &cluster.node(1).replica;
+    let replica = cluster.replica(1);
     assert!(replica.tally.len() <= 4 * 12 && replica.ballots.len() <= 8 && replica.chain.held() == 0);
     cluster.ask(1, &[1]);
-    assert!(cluster.run_until(100, Cluster::all_done));
+    cluster.wait_for(100, Cluster::all_done);
 }

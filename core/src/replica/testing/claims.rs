@@ -1,0 +1,101 @@
+//! Tests that PBFT and the hybrid's rounds share. The tests of each protocol call them under their own names.
+
+use std::collections::BTreeSet;
+
+use super::cluster::{Cluster, n};
+use super::sample;
+use super::subjects::Subject;
+use crate::rules::Rule;
+use crate::storage::DiskImage;
+use crate::sweep;
+use crate::types::LogIndex;
+
+/// Four replicas agree under this script, and disagree without `rule`.
+#[track_caller]
+pub(crate) fn breaks_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+    let [with, without] = with_and_without(rule, script);
+    with.assert_agreement();
+    assert!(!without.agrees(), "{}: agreement breaks without it", rule.name());
+}
+
+/// Four replicas answer all requests of this script, and leave some unanswered without `rule`.
+#[track_caller]
+pub(crate) fn stops_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
+    let [with, without] = with_and_without(rule, script);
+    with.assert_agreement();
+    assert!(with.all_done(), "{}: the cluster is live with it", rule.name());
+    assert!(!without.all_done(), "{}: the cluster stops without it", rule.name());
+}
+
+fn with_and_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) -> [Cluster<S>; 2] {
+    let mut both = [Cluster::new(4, 1), Cluster::without(4, 1, rule)];
+    both.iter_mut().for_each(script);
+    both
+}
+
+/// Replicas agree through a storm and are live after it. The runs must reach each of these `kinds` of events.
+pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
+    let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
+    for mut cluster in sweep::seeds(0..seeds).map(start) {
+        cluster.rough_run(rounds);
+        if !missing.is_empty() {
+            let seen = cluster.kinds_of_events();
+            missing.retain(|kind| !seen.contains(*kind));
+        }
+    }
+    assert!(missing.is_empty(), "no run has {missing:?}");
+}
+
+/// One replica restarts after each number of events below `points`, while requests are in flight.
+pub(crate) fn a_crash_at_any_point_loses_nothing<S: Subject>(node: u32, points: u64) {
+    for point in sample(0..points) {
+        let mut cluster = Cluster::<S>::new(4, 5);
+        (1..=6).for_each(|number| cluster.ask_at(&[n(1), n(3)], 1, &[number]));
+        cluster.tick(point);
+        cluster.restart(node);
+        assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
+        cluster.settle(1_500);
+    }
+}
+
+/// The first leader is down, and its successor restarts after every third number of events below `points`.
+pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) {
+    for point in sample((0..points).step_by(3)) {
+        let mut cluster = Cluster::<S>::new(4, 5);
+        cluster.crash(1);
+        (1..=3).for_each(|number| cluster.ask_at(&[2, 3, 4].map(n), 1, &[number]));
+        cluster.tick(point);
+        cluster.restart(2);
+        assert!(cluster.run_until(20_000, Cluster::all_done), "after {point} events");
+        cluster.restart(1);
+        cluster.settle(3_000);
+    }
+}
+
+/// Trap 26: a replica that has lost its disk has forgotten its promises, so it sends nothing.
+pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.ask(1, &[1]);
+    cluster.run(100);
+    cluster.start(n(2), DiskImage::empty());
+    cluster.sent.clear();
+    cluster.ask_at(&[n(2), n(1)], 1, &[2]);
+    // Three of four are a quorum.
+    cluster.wait_for(500, Cluster::all_done);
+    assert!(cluster.sent.iter().all(|(from, ..)| *from != n(2)));
+    assert_eq!((cluster.node(2).next_deadline(), cluster.node(2).log().last_index()), (None, LogIndex::ZERO));
+}
+
+/// Replica 3 hears of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
+pub(crate) fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: Subject>() {
+    let mut cluster = Cluster::<S>::new(4, 1);
+    cluster.node_mut(n(3)).reported_at = 60_000_000;
+    for number in 1..=6 {
+        cluster.ask(1, &[number]);
+        cluster.wait_for(2_000, Cluster::all_done);
+        cluster.run(20);
+    }
+    assert!(cluster.node(3).disk().snapshot.is_none());
+    cluster.restart(3);
+    cluster.settle(1_500);
+}

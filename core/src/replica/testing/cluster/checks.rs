@@ -1,0 +1,101 @@
+//! Checks of safety and liveness. A failure names the seed.
+
+use std::collections::BTreeSet;
+
+use super::{Cluster, Subject};
+use crate::event::Event;
+use crate::replica::Reply;
+use crate::types::NodeId;
+
+impl<S: Subject> Cluster<S> {
+    /// Compares the entries that a replica has just applied with those of the others.
+    pub(super) fn check_applied(&mut self, node: NodeId) {
+        for entry in std::mem::take(&mut self.node_mut(node).hook.applied) {
+            if !self.liars.contains(&node) && *self.applied.entry(entry.index).or_insert(entry.clone()) != entry {
+                self.contradictions.push(format!("{node} applied another entry at {}", entry.index));
+            }
+        }
+    }
+
+    /// Compares a message with all that its sender has sent before, also in earlier incarnations.
+    pub(super) fn check_promise(&mut self, from: NodeId, message: &S::Message) {
+        let promise = S::promise(message).or_else(|| S::leaders_promise(message, from, &self.settings.voters));
+        let Some((topic, statement)) = promise else { return };
+        if *self.promised.entry((from, topic)).or_insert(statement) != statement && !self.liars.contains(&from) {
+            self.contradictions.push(format!("{from} contradicted itself: {message:?}"));
+        }
+    }
+
+    /// Whether honest replicas have applied the same entries and kept their promises, and no replica has stopped.
+    pub(crate) fn agrees(&self) -> bool {
+        self.contradictions.is_empty() && self.nodes.values().all(|node| node.broken().is_none())
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_agreement(&self) {
+        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.broken()?))).collect();
+        assert!(self.agrees(), "seed {}: {:?}, stopped: {broken:?}", self.seed, self.contradictions);
+    }
+
+    /// Whether all honest voters that are up have the same state.
+    pub(crate) fn has_one_state(&self) -> bool {
+        self.honest().map(|node| node.machine().digest()).collect::<BTreeSet<_>>().len() == 1
+    }
+
+    /// Runs for so many milliseconds. Asserts that the replicas then agree and have one state.
+    #[track_caller]
+    pub(crate) fn settle(&mut self, millis: u64) {
+        self.run(millis);
+        self.wait_for(0, Self::has_one_state);
+    }
+
+    /// Asserts that `done` holds within so many milliseconds, and that the replicas agree.
+    #[track_caller]
+    pub(crate) fn wait_for(&mut self, millis: u64, done: impl Fn(&Self) -> bool) {
+        let is_done = self.run_until(millis, done);
+        self.assert_agreement();
+        let status = self.nodes.iter().map(|(id, node)| format!("\n{id}: {:?}", node.protocol().status()));
+        assert!(is_done, "seed {}: not within {millis} ms{}", self.seed, status.collect::<String>());
+    }
+
+    /// The milliseconds that a calm cluster may take: 2f+3 capped timers, and a second for the client's retry.
+    pub(super) fn patience(&self) -> u64 {
+        let faulty = (self.voters().len() as u64 - 1) / 3;
+        (2 * faulty + 3) * self.settings.request_timeout.1.0 / 1_000 + 1_000
+    }
+
+    /// Asserts that all requests are answered within the time that a calm cluster may take.
+    #[track_caller]
+    pub(crate) fn answer_all(&mut self) {
+        self.wait_for(self.patience(), Self::all_done);
+    }
+
+    /// Asserts that each of these requests still has its place in the log of every honest voter.
+    #[track_caller]
+    pub(crate) fn assert_kept(&self, believed: &[Reply]) {
+        for reply in believed {
+            let ordered = self.applied.get(&reply.index).map(|entry| (entry.client, entry.number));
+            assert_eq!(ordered, Some((reply.client, reply.number)), "seed {}: {reply:?}", self.seed);
+            assert!(self.honest().all(|node| node.log().last_index() >= reply.index), "seed {}", self.seed);
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_terms_rise(&self) {
+        let terms: Vec<_> = self.applied.values().map(|entry| entry.term).collect();
+        assert!(terms.is_sorted(), "seed {}: {terms:?}", self.seed);
+    }
+
+    /// The names of all kinds of events that any incarnation has noted.
+    pub(crate) fn kinds_of_events(&self) -> BTreeSet<String> {
+        let name = |event: &S::Event| {
+            let text = match event.clone().into() {
+                Event::Pbft(event) => format!("{event:?}"),
+                Event::Rounds(event) => format!("{event:?}"),
+                event => format!("{event:?}"),
+            };
+            text.split([' ', '{']).next().unwrap_or_default().to_owned()
+        };
+        self.nodes.values().flat_map(|node| &node.hook.events).chain(&self.past_events).map(name).collect()
+    }
+}

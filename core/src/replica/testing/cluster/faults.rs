@@ -1,0 +1,166 @@
+//! Crashes, cut links and liars, by script or at random.
+
+use super::{CALM, Cluster, Happening, ROUGH, Subject, n};
+use crate::rng::Rng;
+use crate::types::NodeId;
+
+/// A protocol whose messages the tests can falsify.
+pub(crate) trait Liar: Subject<Message: 'static> {
+    /// Replaces a message with lies, signed with the key of `by`.
+    fn lie(rng: &mut Rng, by: NodeId, message: Self::Message) -> Vec<Self::Message>;
+
+    /// Whether a message is so rare that a liar falsifies it every time.
+    fn is_rare(_message: &Self::Message) -> bool {
+        false
+    }
+}
+
+/// One liar of four or two of seven. Successive seeds move them through all positions.
+pub(crate) fn liars_of(nodes: u32, seed: u64) -> Vec<NodeId> {
+    let first = seed % u64::from(nodes);
+    let places = [first, first + 1 + seed / 7 % 5].map(|place| n(1 + place as u32 % nodes));
+    places[..(nodes as usize - 1) / 3].to_vec()
+}
+
+impl<S: Liar + 'static> Cluster<S> {
+    /// These replicas withhold, falsify and replay messages at random.
+    pub(crate) fn with_liars(mut self, liars: Vec<NodeId>) -> Self {
+        self.liars.extend(&liars);
+        let (mut rng, mut old) = (Rng::new(self.seed, 99), Vec::new());
+        self.tamper = Some(Box::new(move |from, _, message| {
+            if !liars.contains(&from) {
+                return vec![message];
+            }
+            if old.len() < 200 {
+                old.push(message.clone());
+            }
+            match rng.below(10) {
+                _ if S::is_rare(&message) => S::lie(&mut rng, from, message),
+                0..=2 => vec![],
+                3..=5 => S::lie(&mut rng, from, message),
+                6 => vec![message, old[rng.below(old.len() as u64) as usize].clone()],
+                _ => vec![message],
+            }
+        }));
+        self
+    }
+
+    /// As many replicas lie as the cluster tolerates.
+    pub(crate) fn with_f_liars(self) -> Self {
+        let liars = liars_of(self.nodes.len() as u32, self.seed);
+        self.with_liars(liars)
+    }
+}
+
+impl<S: Subject> Cluster<S> {
+    /// Crashes a node. A random prefix of its unsynced writes survives.
+    pub(crate) fn crash(&mut self, node: u32) {
+        for _ in 0..self.rng.below(self.node(node).outbox.writes.len() as u64 + 1) {
+            self.node_mut(n(node)).sync();
+        }
+        self.crash_and_lose(node);
+    }
+
+    /// Crashes a node. It loses all unsynced writes.
+    pub(crate) fn crash_and_lose(&mut self, node: u32) {
+        let node = self.node_mut(n(node));
+        node.outbox.writes.clear();
+        node.is_down = true;
+    }
+
+    /// Crashes a node if it is up, and starts it from its disk.
+    pub(crate) fn restart(&mut self, node: u32) {
+        self.crash(node);
+        self.start(n(node), self.node(node).disk().clone());
+    }
+
+    pub(super) fn restart_later(&mut self, node: u32, delay: u64) {
+        self.crash(node);
+        self.plan(delay, Happening::Restart(n(node)));
+    }
+
+    /// The nodes that are down.
+    pub(crate) fn down(&self) -> Vec<NodeId> {
+        self.nodes.iter().filter(|(_, node)| node.is_down).map(|(id, _)| *id).collect()
+    }
+
+    /// Cuts all links between these nodes and the others.
+    pub(crate) fn cut_off(&mut self, group: &[u32]) {
+        for other in self.nodes.keys().filter(|other| !group.contains(&other.0)) {
+            self.cut.extend(group.iter().flat_map(|node| [(n(*node), *other), (*other, n(*node))]));
+        }
+    }
+
+    /// Loses the messages that match, by sender, receiver and content.
+    pub(crate) fn lose(&mut self, is_lost: impl Fn(NodeId, NodeId, &S::Message) -> bool + 'static) {
+        let tamper = move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] };
+        self.tamper = Some(Box::new(tamper));
+    }
+
+    pub(crate) fn any_of(&mut self, nodes: &[NodeId]) -> NodeId {
+        nodes[self.rng.below(nodes.len() as u64) as usize]
+    }
+
+    pub(crate) fn any_node(&mut self) -> NodeId {
+        n(1 + self.rng.below(self.nodes.len() as u64) as u32)
+    }
+
+    /// A client passes a bundle of two requests to a random voter.
+    pub(crate) fn ask_any(&mut self, number: u64) {
+        let to = self.any_of(&self.voters());
+        self.ask_at(&[to], 1 + number % 3, &[number, number + 1_000]);
+    }
+
+    /// Crashes a random node for less than so many milliseconds.
+    pub(crate) fn crash_any(&mut self, millis: u64) {
+        let (node, delay) = (self.any_node(), self.rng.below(millis * 1_000));
+        if !self.nodes[&node].is_down {
+            self.restart_later(node.0, delay);
+        }
+    }
+
+    /// Cuts a random link.
+    pub(crate) fn cut_any(&mut self) {
+        let link = (self.any_node(), self.any_node());
+        self.cut.insert(link);
+    }
+
+    /// Runs for a random time below so many milliseconds.
+    pub(crate) fn pause(&mut self, millis: u64) {
+        let micros = self.rng.below(millis * 1_000);
+        self.run_micros(micros);
+    }
+
+    /// Sends requests under loss, delay, duplicates, cuts, crashes and slow disks. Then calls [`Self::calm_down`].
+    pub(crate) fn rough_run(&mut self, rounds: u64) {
+        self.network = ROUGH;
+        for number in 1..=rounds {
+            match self.rng.below(10) {
+                0..=4 => self.ask_any(number),
+                5 => self.crash_any(1_500),
+                6 => self.cut_any(),
+                7 => self.cut.clear(),
+                _ => {}
+            }
+            self.pause(300);
+        }
+        self.calm_down();
+    }
+
+    /// Ends all faults but the lies.
+    pub(crate) fn heal(&mut self) {
+        self.network = CALM;
+        self.cut.clear();
+        self.down().into_iter().for_each(|node| self.restart(node.0));
+    }
+
+    /// Heals the cluster. Asserts that it answers all requests and reaches one state.
+    #[track_caller]
+    pub(crate) fn calm_down(&mut self) {
+        self.heal();
+        self.answer_all();
+        // Replicas order requests of their own after the last answer. An idle one learns of them from status reports.
+        self.run(1_500);
+        self.wait_for(self.patience(), Self::has_one_state);
+    }
+}

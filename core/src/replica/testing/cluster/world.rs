@@ -1,0 +1,196 @@
+//! The network, the disks and the clock around the replicas.
+
+use std::mem::take;
+use std::sync::Arc;
+
+use super::{Cluster, Subject, blank_machine};
+use crate::protocol::{EffectsOf, Input};
+use crate::replica::Bundle;
+use crate::types::{Incarnation, Mono, NodeId, Now, Span};
+
+/// An event in the cluster's queue.
+pub(super) enum Happening<M> {
+    Message { from: NodeId, to: NodeId, message: M },
+    Request { to: NodeId, bundle: Arc<Bundle> },
+    Synced { node: NodeId, incarnation: Incarnation },
+    Report { node: NodeId, incarnation: Incarnation, input: Box<Input<M>> },
+    Wake { node: NodeId, deadline: Mono },
+    Retry(Arc<Bundle>),
+    Restart(NodeId),
+}
+
+impl<S: Subject> Cluster<S> {
+    /// Runs for so many milliseconds.
+    pub(crate) fn run(&mut self, millis: u64) {
+        self.run_for(Span::from_millis(millis), |_| false);
+    }
+
+    /// Runs until `done` holds, for at most so many milliseconds. Returns whether it holds.
+    pub(crate) fn run_until(&mut self, millis: u64, done: impl Fn(&Self) -> bool) -> bool {
+        self.run_for(Span::from_millis(millis), done)
+    }
+
+    /// Runs for so many microseconds.
+    pub(crate) fn run_micros(&mut self, micros: u64) {
+        self.run_for(Span(micros), |_| false);
+    }
+
+    fn run_for(&mut self, span: Span, done: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + span.0;
+        while self.queue.first_key_value().is_some_and(|((at, _), _)| *at <= end) {
+            if done(self) {
+                return true;
+            }
+            self.tick(1);
+        }
+        self.now = end;
+        done(self)
+    }
+
+    /// Handles the next `count` events of the queue.
+    pub(crate) fn tick(&mut self, count: u64) {
+        for _ in 0..count {
+            let Some(((at, _), happening)) = self.queue.pop_first() else { return };
+            self.now = self.now.max(at);
+            self.handle(happening);
+        }
+    }
+
+    fn handle(&mut self, happening: Happening<S::Message>) {
+        let is_alive = |node, incarnation| self.nodes[node].disk().incarnation == incarnation;
+        match happening {
+            Happening::Message { from, to, message } => self.deliver(from, to, message),
+            Happening::Request { to, bundle } => self.request(to, &bundle),
+            Happening::Synced { node, incarnation } if is_alive(&node, incarnation) => {
+                let Some(ticket) = self.node_mut(node).sync() else { return };
+                self.node_mut(node).syncing -= 1;
+                self.step(node, Input::Written(ticket));
+            }
+            Happening::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
+            Happening::Wake { node, deadline } if self.nodes[&node].wake == Some(deadline) => {
+                self.node_mut(node).wake = None;
+                self.step(node, Input::DeadlineReached);
+            }
+            Happening::Synced { .. } | Happening::Report { .. } | Happening::Wake { .. } => {}
+            Happening::Retry(bundle) => self.retry(bundle),
+            Happening::Restart(node) => self.restart(node.0),
+        }
+    }
+
+    pub(super) fn plan(&mut self, delay: u64, happening: Happening<S::Message>) {
+        self.planned += 1;
+        self.queue.insert((self.now + delay, self.planned), happening);
+    }
+
+    pub(super) fn draw(&mut self, (low, high): (u64, u64)) -> u64 {
+        low + self.rng.below(high - low)
+    }
+
+    /// Passes an input to a replica, if it is up.
+    pub(crate) fn step(&mut self, node: NodeId, input: Input<S::Message>) {
+        let now = self.clock(self.nodes[&node].skew);
+        if self.nodes[&node].is_down {
+            return;
+        }
+        self.node_mut(node).step_once(now, input);
+        self.dispatch(node);
+        match self.crash_after {
+            Some((doomed, 1)) if doomed == node => {
+                self.crash_after = None;
+                self.restart_later(node.0, 5_000);
+            }
+            Some((doomed, steps)) if doomed == node => self.crash_after = Some((node, steps - 1)),
+            _ => {}
+        }
+    }
+
+    /// Calls a replica directly, if it is up, and executes the effects.
+    pub(crate) fn act(&mut self, node: NodeId, action: impl FnOnce(&mut S, Now, &mut EffectsOf<S>)) {
+        let now = self.clock(self.nodes[&node].skew);
+        if !self.nodes[&node].is_down {
+            self.node_mut(node).act(|replica, effects| action(replica, now, effects));
+            self.dispatch(node);
+        }
+    }
+
+    /// Empties a replica's outbox, and queues its reports and its next wake-up.
+    pub(super) fn dispatch(&mut self, node: NodeId) {
+        self.check_applied(node);
+        self.plan_syncs(node);
+        for sent in take(&mut self.node_mut(node).outbox.messages) {
+            self.send(node, sent.to, sent.message);
+        }
+        for answer in take(&mut self.node_mut(node).outbox.answers) {
+            self.hear_answer(answer.outcome);
+        }
+        while let Some(report) = self.node_mut(node).next_report() {
+            self.plan_report(node, report);
+        }
+        for frozen in take(&mut self.node_mut(node).outbox.snapshots) {
+            let taken = frozen.make(blank_machine()).expect("the last snapshot is a state");
+            self.plan_report(node, Input::SnapshotTaken(Box::new(taken)));
+        }
+        let next = self.nodes[&node].next_deadline();
+        if std::mem::replace(&mut self.node_mut(node).wake, next) != next
+            && let Some(deadline) = next
+        {
+            self.plan(deadline.0.saturating_sub(self.now).max(1), Happening::Wake { node, deadline });
+        }
+    }
+
+    fn plan_syncs(&mut self, node: NodeId) {
+        while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
+            let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.ticket.sequence == 1);
+            let delay = if is_slow { 10_000_000 } else { self.draw(self.network.sync) };
+            self.node_mut(node).syncing += 1;
+            self.plan(delay, Happening::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
+        }
+    }
+
+    fn plan_report(&mut self, node: NodeId, input: Input<S::Message>) {
+        let at = (self.now + self.draw((10, 410))).max(self.nodes[&node].reported_at + 1);
+        self.node_mut(node).reported_at = at;
+        let incarnation = self.nodes[&node].disk().incarnation;
+        self.plan(at - self.now, Happening::Report { node, incarnation, input: Box::new(input) });
+    }
+
+    fn send(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        self.check_promise(from, &message);
+        let messages = match &mut self.tamper {
+            Some(tamper) => tamper(from, to, message),
+            None => vec![message],
+        };
+        for message in messages {
+            self.sent.push((from, to, message.clone()));
+            self.post(from, to, message);
+        }
+    }
+
+    /// Puts a message on the network.
+    pub(crate) fn post(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        let copies = 1 + usize::from(self.rng.chance_ppm(self.network.twice_ppm));
+        for message in std::iter::repeat_n(message, copies) {
+            if !self.cut.contains(&(from, to)) {
+                self.carry(Happening::Message { from, to, message });
+            }
+        }
+    }
+
+    /// Delays a message or a request, or loses it.
+    pub(super) fn carry(&mut self, happening: Happening<S::Message>) {
+        if !self.rng.chance_ppm(self.network.loss_ppm) {
+            let delay = self.draw(self.network.delay);
+            self.plan(delay, happening);
+        }
+    }
+
+    /// Verifies the signatures of a message and passes it to a replica at once.
+    pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+        let Some(node) = self.nodes.get_mut(&to).filter(|node| !node.is_down) else { return };
+        let mut claims = Vec::new();
+        node.protocol().claims(from, &message, &mut claims);
+        let is_valid = node.verified.check(&*self.verifier, &claims).is_ok();
+        self.forged += u64::from(!is_valid);
+        self.step(to, if is_valid { Input::Receive { from, message } } else { Input::Forged { from } });
+    }
+}

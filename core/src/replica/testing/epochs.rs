@@ -1,0 +1,94 @@
+//! The test cluster with changing voters.
+
+use std::sync::Arc;
+
+use super::cluster::{Cluster, n};
+use super::subjects::{FORGETFUL, Promise, Subject, hash_of, hybrid_config, within};
+use super::{CLUSTER, TestSigner};
+use crate::crypto::Identity;
+use crate::event;
+use crate::membership::MembershipChange;
+use crate::protocols::hotstuff::HotStuff;
+use crate::protocols::hybrid::Hybrid;
+use crate::protocols::pbft::{Pbft, Settings};
+use crate::replica::Bundle;
+use crate::replica::epoch::{Epochs, Event, Instance, Message, Request, Seen};
+use crate::rules::Switches;
+use crate::types::{ClientId, NodeId, RequestNumber};
+
+/// A protocol that the test cluster can run in epochs.
+pub(crate) trait Case: Instance + Subject {
+    /// How often a request may be ordered around a change. Sessions execute it once.
+    const ORDERED_AT_MOST: usize = 1;
+
+    fn config_in_epochs(settings: Settings, rules: Switches) -> Self::Config {
+        Self::config(settings, rules)
+    }
+}
+
+impl Case for Pbft<Switches> {}
+
+impl Case for HotStuff<Switches> {}
+
+impl Case for Hybrid<Switches> {
+    /// A follower that begins an epoch after its leader forwards requests that the leader has ordered already.
+    const ORDERED_AT_MOST: usize = 2;
+
+    fn config_in_epochs(settings: Settings, rules: Switches) -> Self::Config {
+        hybrid_config(settings, FORGETFUL, rules)
+    }
+}
+
+impl<P: Case> Subject for Epochs<P> {
+    fn config(settings: Settings, rules: Switches) -> P::Config {
+        P::config_in_epochs(settings, rules)
+    }
+
+    fn promise(message: &P::Message) -> Option<Promise> {
+        match P::see(message) {
+            Seen::Own(message) => P::promise(message),
+            Seen::Later(epoch, message) => Some(within(2_000 + epoch, P::promise(message)?)),
+            Seen::Epoch(Message::EndVote(vote)) => Some((vec![8, vote.epoch], hash_of(&vote.checkpoint))),
+            Seen::Epoch(_) => None,
+        }
+    }
+
+    fn epoch_and_voters(&self) -> Option<(u64, &[NodeId])> {
+        Some((self.epoch(), &self.members().voters))
+    }
+}
+
+pub(crate) fn ids(ids: &[u32]) -> Vec<NodeId> {
+    ids.iter().map(|id| n(*id)).collect()
+}
+
+pub(crate) fn swap(promote: &[u32], remove: &[u32]) -> MembershipChange {
+    MembershipChange { promote: ids(promote), remove: ids(remove), ..MembershipChange::default() }
+}
+
+/// A request to end `epoch` with this change, signed by `client`.
+pub(crate) fn change_by(client: ClientId, epoch: u64, number: u64, change: MembershipChange) -> Arc<Bundle> {
+    let signer = TestSigner(Identity::Client(client));
+    Arc::new(Request { epoch, change }.signed_as(client, CLUSTER, RequestNumber(number), &signer))
+}
+
+impl<P: Case> Cluster<Epochs<P>> {
+    pub(crate) fn epoch(&self, node: u32) -> u64 {
+        self.replica(node).epoch()
+    }
+
+    /// The newest epoch that any node has begun.
+    pub(crate) fn newest_epoch(&self) -> u64 {
+        self.nodes.keys().map(|node| self.epoch(node.0)).max().unwrap_or_default()
+    }
+
+    /// Whether all honest voters that are up have reached this epoch, and no node is further.
+    pub(crate) fn is_in(&self, epoch: u64) -> bool {
+        self.newest_epoch() == epoch && self.honest().all(|node| node.protocol().epoch() == epoch)
+    }
+
+    /// The number of a node's events about epochs that match.
+    pub(crate) fn epoch_events(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
+        self.events(node).iter().filter(|event| matches!(event, event::Event::Epoch(event) if wanted(event))).count()
+    }
+}
