@@ -1,0 +1,244 @@
+//! Commands on a live cluster.
+//!
+//! A crash kills the node's task. A restart recovers the node from its store. The relay cuts links, and the client
+//! submits proposals. The host refuses, with a reason, commands that need a simulation or do not fit the node's state.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorumscope_core::event::{ChangeRefusal, TransferRefusal};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
+use quorumscope_core::record::{Body, Command, Direction, Endpoint};
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_core::wire::{Code, Problem};
+
+use super::{CLIENT, GONE_WITHIN, Lifecycle, Owned, Owner};
+
+impl Owner {
+    pub(super) async fn carry_out(&mut self, order: u64, command: Command) -> Result<Progress, Problem> {
+        match command {
+            Command::Propose { to, operation } => self.propose(to, &operation)?,
+            Command::Crash(node) => return self.crash(node, order).await,
+            Command::Restart(node) => self.restart(node)?,
+            Command::Pause(node) => self.set_paused(node, true).await?,
+            Command::Resume(node) => self.set_paused(node, false).await?,
+            Command::Timeout(node) => self.fire_timer(node).await?,
+            Command::Snapshot(node) => self.take_snapshot(node).await?,
+            Command::Disk { node, latency: (_, longest) } => self.slow_disk(node, longest)?,
+            Command::Transfer { from, to } => self.transfer(from, to).await?,
+            Command::Reconfigure { node, change } => self.change_members(node, change).await?,
+            Command::Read { to, how, query } => self.read(to, how, &query)?,
+            Command::Cut(Direction { from, to }) => {
+                self.known(from)?;
+                self.known(to)?;
+                self.cut.insert((from, to));
+                self.record_cuts();
+            }
+            Command::Mend(Direction { from, to }) => {
+                self.cut.remove(&(from, to));
+                self.record_cuts();
+            }
+            Command::Partition(groups) => self.partition(&groups)?,
+            Command::Heal => {
+                self.cut.clear();
+                self.record_cuts();
+            }
+            _ => {
+                return Err(Code::NotSupported.with("native nodes cannot do this; a simulation can"));
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
+        let Some(operation) = Operation::decode(operation) else {
+            return Err(Code::Malformed.with("the operation cannot be read: encode it as a set, get or delete"));
+        };
+        self.may_ask(to)?;
+        let acts = self.client.wish(self.clock.now().mono, to, operation);
+        self.act(None, acts);
+        Ok(())
+    }
+
+    fn read(&mut self, to: Option<NodeId>, how: ReadHow, query: &[u8]) -> Result<(), Problem> {
+        let Some(Operation::Get { key }) = Operation::decode(query) else {
+            return Err(Code::Malformed.with("the question cannot be read: encode it as a get"));
+        };
+        self.may_ask(to)?;
+        let act = self.client.read(self.clock.now().mono, to, &key, how);
+        self.act(None, vec![act]);
+        Ok(())
+    }
+
+    async fn change_members(&mut self, id: NodeId, change: MembershipChange) -> Result<(), Problem> {
+        let MembershipChange { add, promote, remove, observe, demote, edge: _ } = &change;
+        for node in [add, promote, remove, observe, demote].into_iter().flatten() {
+            self.known(Endpoint::Node(*node))?;
+        }
+        let answer = match &owned(&mut self.nodes, id)?.state {
+            Lifecycle::Running { node, paused: false } => node.change_members(change).await,
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
+        };
+        taken(id, "change members", answer)
+    }
+
+    async fn crash(&mut self, id: NodeId, order: u64) -> Result<Progress, Problem> {
+        let until = self.clock.now().mono + GONE_WITHIN;
+        let owned = owned(&mut self.nodes, id)?;
+        match std::mem::replace(&mut owned.state, Lifecycle::Down) {
+            Lifecycle::Running { node, .. } => {
+                owned.state = Lifecycle::Ending { order, until };
+                owned.store.release();
+                node.kill().await;
+                Ok(Progress::Later)
+            }
+            state @ (Lifecycle::Down | Lifecycle::Ending { .. }) => {
+                owned.state = state;
+                Err(Code::WrongState.with(format!("{id} is down already")))
+            }
+        }
+    }
+
+    fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
+        match owned(&mut self.nodes, node)?.state {
+            Lifecycle::Down => self.start(node).map_err(|error| Code::WrongState.with(error.to_string())),
+            Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{node} is still going down"))),
+            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{node} runs already"))),
+        }
+    }
+
+    async fn set_paused(&mut self, id: NodeId, pause: bool) -> Result<(), Problem> {
+        match &mut owned(&mut self.nodes, id)?.state {
+            Lifecycle::Running { node, paused } if *paused != pause && node.set_paused(pause).await => {
+                *paused = pause;
+                Ok(())
+            }
+            Lifecycle::Running { .. } if pause => Err(Code::WrongState.with(format!("{id} is paused already"))),
+            Lifecycle::Running { .. } => Err(Code::WrongState.with(format!("{id} is not paused"))),
+            Lifecycle::Down | Lifecycle::Ending { .. } => Err(Code::WrongState.with(format!("{id} is down"))),
+        }
+    }
+
+    async fn fire_timer(&mut self, id: NodeId) -> Result<(), Problem> {
+        match &owned(&mut self.nodes, id)?.state {
+            Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
+                Err(Code::WrongState.with(format!("only a running node's timer can fire, and {id} does not run")))
+            }
+        }
+    }
+
+    async fn take_snapshot(&mut self, id: NodeId) -> Result<(), Problem> {
+        match &owned(&mut self.nodes, id)?.state {
+            Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => {
+                Err(Code::WrongState.with(format!("only a running node can make a snapshot, and {id} does not run")))
+            }
+        }
+    }
+
+    fn slow_disk(&mut self, node: NodeId, delay: Span) -> Result<(), Problem> {
+        owned(&mut self.nodes, node)?.store.slow(Duration::from_micros(delay.0));
+        let text = match delay.0 / 1_000 {
+            0..=2 => format!("the disk of {node} runs at full speed"),
+            3_600_000.. => format!("the disk of {node} hangs"),
+            millis => format!("the disk of {node} waits {millis} ms before each write"),
+        };
+        self.record(Some(node), None, Body::ConditionChanged { text });
+        Ok(())
+    }
+
+    async fn transfer(&mut self, from: NodeId, to: NodeId) -> Result<(), Problem> {
+        self.known(Endpoint::Node(to))?;
+        let answer = match &owned(&mut self.nodes, from)?.state {
+            Lifecycle::Running { node, paused: false } => node.transfer(to).await,
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Ending { .. } => None,
+        };
+        taken(from, "hand over", answer)
+    }
+
+    /// Whether the client can take one more operation for this node.
+    fn may_ask(&self, to: Option<NodeId>) -> Result<(), Problem> {
+        if let Some(node) = to {
+            self.known(Endpoint::Node(node))?;
+        }
+        if !self.client.has_room() {
+            return Err(Code::Busy.with("too many operations wait for their answers; wait for one"));
+        }
+        Ok(())
+    }
+
+    fn known(&self, end: Endpoint) -> Result<(), Problem> {
+        let known = match end {
+            Endpoint::Node(node) => self.nodes.contains_key(&node),
+            Endpoint::Client(client) => client == CLIENT,
+        };
+        if known { Ok(()) } else { Err(Code::UnknownNode.with(format!("there is no {end} in this cluster"))) }
+    }
+
+    /// Only nodes of one group hear each other; those that are not named form a group of their own.
+    fn partition(&mut self, groups: &[Vec<NodeId>]) -> Result<(), Problem> {
+        for node in groups.iter().flatten() {
+            self.known(Endpoint::Node(*node))?;
+        }
+        let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
+        let nodes = &self.cluster.nodes;
+        let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
+        self.cut = pairs
+            .filter(|(a, b)| group(a) != group(b))
+            .map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b)))
+            .collect();
+        self.record_cuts();
+        Ok(())
+    }
+}
+
+/// Whether a command is carried out already.
+pub(super) enum Progress {
+    Done,
+    Later,
+}
+
+/// Whether a node does what an operator asked it for; else why not.
+fn taken(node: NodeId, deed: &str, answer: Option<OperatorAnswer>) -> Result<(), Problem> {
+    let refusal = match answer {
+        Some(OperatorAnswer::ChangeRefused(reason)) => format!("{node} changes nothing: {}", why(reason)),
+        Some(OperatorAnswer::TransferRefused(reason)) => format!("{node} does not hand over: {}", why_not_over(reason)),
+        Some(
+            OperatorAnswer::ChangeAccepted { .. }
+            | OperatorAnswer::ChangeOver { .. }
+            | OperatorAnswer::TransferBegan { .. }
+            | OperatorAnswer::TransferOver { .. },
+        ) => return Ok(()),
+        None => format!("only a running node can {deed}, and {node} does not run"),
+    };
+    Err(Code::WrongState.with(refusal))
+}
+
+/// Why leadership is not handed over, for people.
+fn why_not_over(refusal: TransferRefusal) -> String {
+    match refusal {
+        TransferRefusal::NotLeader => "it does not lead; ask the leader".into(),
+        TransferRefusal::LeadsAlready => "it leads already".into(),
+        TransferRefusal::NotAVoter => "only a voter can lead; promote it first".into(),
+        TransferRefusal::UnderWay(to) => format!("leadership is on its way to {to}; wait until that is over"),
+    }
+}
+
+/// Why a change of members is refused, for people.
+fn why(refusal: ChangeRefusal) -> String {
+    match refusal {
+        ChangeRefusal::NotLeader { leader: Some(leader) } => format!("it does not lead; ask {leader}"),
+        ChangeRefusal::NotLeader { leader: None } => "it does not lead, and knows no leader".into(),
+        ChangeRefusal::Pending { index } => format!("the change at index {index} is not over; wait for it"),
+        ChangeRefusal::NothingCommittedInTerm => "it has committed nothing in its term yet; try again".into(),
+        ChangeRefusal::NotCaughtUp(node) => format!("{node} has not caught up; wait until it has"),
+        ChangeRefusal::Invalid(reason) => reason.to_string(),
+    }
+}
+
+fn owned(nodes: &mut BTreeMap<NodeId, Owned>, node: NodeId) -> Result<&mut Owned, Problem> {
+    nodes.get_mut(&node).ok_or_else(|| Code::UnknownNode.with(format!("there is no {node} in this cluster")))
+}
