@@ -27,8 +27,8 @@ pub(crate) struct Probe<P: Protocol> {
     pub(crate) applied: Vec<Arc<Entry>>,
     /// The indexes of the snapshots that the node has installed.
     pub(crate) restored: Vec<LogIndex>,
-    /// Set if the protocol stops itself, or if the machine rejects a snapshot.
-    may_halt: bool,
+    /// Whether the node may stop without a panic. The protocol allows it when it stops itself.
+    pub(crate) may_halt: bool,
 }
 
 impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
@@ -55,12 +55,6 @@ impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
 
     fn on_halted(&mut self, fact: &str) {
         assert!(self.may_halt, "the protocol breaks the executor's contract: {fact}");
-    }
-
-    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
-        let restored = machine.restore(snapshot);
-        self.may_halt |= restored.is_err();
-        restored.map_err(|_| "the state machine can read the stored snapshot")
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::cluster::{Cluster, n};
-use super::sample;
 use super::subjects::Subject;
+use super::{costly_seeds, sample};
 use crate::rules::Rule;
 use crate::storage::DiskImage;
 use crate::sweep;
@@ -36,7 +36,7 @@ fn with_and_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) ->
 /// Replicas agree through a storm and are live after it. The runs must reach each of these `kinds` of events.
 pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
     let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
-    for mut cluster in sweep::seeds(0..seeds).map(start) {
+    for mut cluster in costly_seeds(0..seeds).map(start) {
         cluster.rough_run(rounds);
         if !missing.is_empty() {
             let seen = cluster.kinds_of_events();

@@ -7,6 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod epochs;
 pub(crate) mod subjects;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Bundle, Signers};
@@ -14,6 +15,7 @@ use crate::crypto::{
     Claim, Ed25519Ring, Ed25519Signer, Forged, Hash256, Hasher256, Identity, Signature, Signer, Statement, Verifier,
 };
 use crate::entry::Proposal;
+use crate::sweep;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// Signs for one identity.
@@ -105,5 +107,10 @@ pub(crate) const CLUSTER: u64 = 1;
 
 /// All cases, or in the quick tier every 19th. Unlike a prefix, a stride reaches the late crash points too.
 pub(crate) fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.step_by(if crate::sweep::is_whole() { 1 } else { 19 })
+    cases.step_by(if sweep::is_whole() { 1 } else { 19 })
+}
+
+/// The seeds of a sweep with long runs. The quick tier takes a third of its usual share.
+pub(crate) fn costly_seeds(all: Range<u64>) -> impl Iterator<Item = u64> {
+    sweep::seeds(all).step_by(if sweep::is_whole() { 1 } else { 3 })
 }

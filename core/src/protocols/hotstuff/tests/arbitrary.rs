@@ -145,6 +145,7 @@ fn whatever_arrives_nothing_panics_and_little_is_kept() {
             config.settings.max_blocks = 24;
         });
         (2..=4).for_each(|other| cluster.crash(other));
+        cluster.node_mut(n(1)).hook.may_halt = false;
         let batches = (0..4).map(|number| batch(&cluster, number)).collect();
         let mut liar = Liar { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
         for number in 0..250 {

@@ -9,7 +9,7 @@ use super::cluster::{Cluster, n, small, start_with, switched, unwrapped};
 use crate::replica::epoch::{self, InvalidChange};
 use crate::replica::request::OPERATOR;
 use crate::replica::testing::epochs::{change_by, ids, swap};
-use crate::replica::testing::sample;
+use crate::replica::testing::{costly_seeds, sample};
 use crate::rules::Rule;
 use crate::sweep;
 use crate::types::{ClientId, LogIndex, Term};
@@ -64,7 +64,7 @@ fn a_voter_is_replaced_and_the_cluster_goes_on_for_ever_with_one_silent_of_the_n
         cluster.crash(silent);
         cluster.ask_each(21..=40, 20);
         cluster.run(3_000);
-        for number in 41..=200 {
+        for number in sweep::seeds(41..201) {
             cluster.ask_all(1, number);
             cluster.run(2_000);
             assert_eq!(cluster.unanswered(), 0, "n{silent} is silent: request {number}");
@@ -72,7 +72,7 @@ fn a_voter_is_replaced_and_the_cluster_goes_on_for_ever_with_one_silent_of_the_n
         cluster.check_order();
         assert_eq!(cluster.ends()[&0], end);
         assert_eq!(cluster.node(1).applied(), end, "the one that has left applies nothing more");
-        assert_eq!(cluster.applied.len(), 201, "each once");
+        assert_eq!(cluster.applied.len(), 41 + sweep::seeds(41..201).count(), "each once");
     }
 }
 
@@ -296,7 +296,7 @@ fn change_any(cluster: &mut Cluster, number: u64) {
 #[test]
 fn whatever_is_lost_late_or_crashes_voters_change_and_after_a_calm_all_is_answered() {
     let (mut epochs, mut fetched) = (0, 0);
-    for seed in sweep::seeds(0..300) {
+    for seed in costly_seeds(0..300) {
         let (mut cluster, mut changes) = (start_with(4, seed, small).with_new_nodes(4), 0);
         cluster.storm(None, |cluster| {
             if cluster.rng.below(6) == 0 {

@@ -9,6 +9,7 @@ use crate::protocols::hotstuff::accuse::attestations_in_hotstuff;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::{Gathered, Tally};
 use crate::replica::testing::cluster::liars_of;
+use crate::replica::testing::costly_seeds;
 use crate::sweep;
 
 /// The attestations in all messages of a run.
@@ -46,7 +47,7 @@ fn liars_are_convicted_and_nobody_else() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sweep::cases(256)))]
+    #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
     #[test]
     fn no_two_words_of_honest_replicas_convict_them(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };

@@ -22,13 +22,13 @@ fn with_f_silent_leaders_at_every_position_it_commits_for_ever() {
         for silent in &silent {
             cluster.crash(*silent);
         }
-        for number in 1..=100 {
+        for number in sweep::seeds(1..101) {
             cluster.ask_all(1, number);
             cluster.run(2_000);
             assert_eq!(cluster.unanswered(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         cluster.check();
-        assert_eq!(cluster.applied.len(), 100, "{silent:?} of {nodes}: each once");
+        assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: each once");
     }
 }
 
@@ -132,7 +132,7 @@ fn the_log_and_the_tree_stay_short() {
 
 #[test]
 fn clusters_of_any_size_make_progress() {
-    for nodes in 1..=10 {
+    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_whole()) {
         let mut cluster = start(nodes, 1);
         cluster.ask_each(1..=10, 200);
         cluster.check();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::super::Event;
 use super::cluster::{Cluster, STORM, n, small, start, start_with};
-use crate::replica::testing::{RealKeys, sample};
+use crate::replica::testing::{RealKeys, costly_seeds, sample};
 use crate::sweep;
 use crate::types::NodeId;
 
@@ -50,7 +50,7 @@ pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
 #[test]
 fn whatever_is_lost_late_or_crashes_replicas_agree_and_after_a_calm_all_is_answered() {
     let (mut fetched, mut installed, mut completed, mut stable) = (0, 0, 0, 0);
-    for seed in sweep::seeds(0..300) {
+    for seed in costly_seeds(0..300) {
         let cluster = run(if seed % 4 == 3 { 7 } else { 4 }, seed);
         for NodeId(node) in cluster.voters() {
             fetched += cluster.count(node, |event| matches!(event, Event::Fetched { .. }));
@@ -95,7 +95,7 @@ fn all_may_crash_at_once_and_nothing_that_was_told_is_lost() {
 
 #[test]
 fn it_runs_with_real_signatures() {
-    for (nodes, silent) in [(4, &[2][..]), (7, &[3, 4])] {
+    for (nodes, silent) in sample([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
         let mut cluster = start_with(nodes, 1, |config| config.signers = Arc::new(RealKeys)).with_real_keys();
         silent.iter().for_each(|silent| cluster.crash(*silent));
         cluster.ask_each(1..=12, 400);

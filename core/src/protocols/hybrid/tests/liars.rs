@@ -9,11 +9,10 @@ use crate::protocols::hybrid::history::Stop;
 use crate::protocols::hybrid::{leave, rounds};
 use crate::protocols::pbft::{self, PrePrepare, Subject, Value, Vote};
 use crate::replica::testing::cluster::{Liar, n, settings};
-use crate::replica::testing::sign;
+use crate::replica::testing::{costly_seeds, sign};
 use crate::replica::{Batch, Checkpoint};
 use crate::rng::Rng;
 use crate::rules::Switches;
-use crate::sweep;
 use crate::types::{NodeId, Wall};
 
 fn pbft_domain(instance: u64) -> Domain {
@@ -95,14 +94,14 @@ impl Liar for Hybrid<Switches> {
 /// Trap 38.
 #[test]
 fn whatever_one_of_four_says_a_switch_loses_nothing() {
-    for seed in sweep::seeds(0..150) {
+    for seed in costly_seeds(0..150) {
         run_with_switch(&mut Cluster::new(4, seed).with_f_liars());
     }
 }
 
 #[test]
 fn whatever_two_of_seven_say_a_switch_loses_nothing() {
-    for seed in sweep::seeds(0..40) {
+    for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed).with_f_liars());
     }
 }

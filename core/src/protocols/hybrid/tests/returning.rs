@@ -77,12 +77,13 @@ fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
 /// Batches that PBFT orders after its end are void, and the rounds order their requests again. Clients notice nothing.
 #[test]
 fn requests_are_answered_all_along_through_returns() {
+    let eras = sweep::seeds(0..3);
     for seed in sweep::seeds(0..20) {
         let mut cluster = calm(4, seed);
         cluster.ask(1, &[1]);
         cluster.run(30);
         let mut number = 1;
-        for era in 0..3 {
+        for era in eras.clone() {
             switch(&mut cluster, era);
             while !all_in(&cluster, 3 * era + 3) {
                 number += 1;
@@ -93,7 +94,7 @@ fn requests_are_answered_all_along_through_returns() {
             }
         }
         assert_whole(&mut cluster);
-        assert_eq!(instances(&cluster), [9; 4], "seed {seed}");
+        assert_eq!(instances(&cluster), [3 * eras.end; 4], "seed {seed}");
     }
 }
 
@@ -120,7 +121,8 @@ fn nobody_returns_while_the_threat_is_high_and_one_that_is_down_holds_nobody_bac
 /// Trap 38 with returns: a replica that missed two switches gets the current proven state.
 #[test]
 fn whoever_slept_through_two_switches_gets_the_present_state() {
-    for (asleep_from, awake_in, goes_on) in [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)] {
+    let cases = [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)];
+    for (asleep_from, awake_in, goes_on) in sample(cases.into_iter()) {
         let mut cluster = calm(4, 1 + awake_in);
         cluster.ask(1, &[1]);
         cluster.run(50);

@@ -4,9 +4,8 @@ use super::{Cluster, Message};
 use crate::protocol::Input;
 use crate::protocols::hybrid::Phase;
 use crate::replica::testing::cluster::{CALM, ROUGH, n};
-use crate::replica::testing::sample;
+use crate::replica::testing::{costly_seeds, sample};
 use crate::rules::Rule;
-use crate::sweep;
 use crate::types::NodeId;
 
 fn phases(cluster: &Cluster) -> Vec<Phase> {
@@ -175,14 +174,14 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
 
 #[test]
 fn four_replicas_switch_in_any_weather_and_lose_nothing() {
-    for seed in sweep::seeds(0..150) {
+    for seed in costly_seeds(0..150) {
         run_with_switch(&mut Cluster::new(4, seed));
     }
 }
 
 #[test]
 fn seven_replicas_switch_in_any_weather_and_lose_nothing() {
-    for seed in sweep::seeds(0..40) {
+    for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed));
     }
 }

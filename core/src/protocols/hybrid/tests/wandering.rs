@@ -4,6 +4,7 @@ use super::Cluster;
 use super::returning::{alarm, all_in, calm, instances};
 use crate::protocols::hybrid::Phase;
 use crate::replica::testing::cluster::{CALM, ROUGH};
+use crate::replica::testing::costly_seeds;
 use crate::sweep;
 
 /// Whether all honest replicas are in the rounds of one era.
@@ -50,7 +51,7 @@ fn wander(mut cluster: Cluster) -> u64 {
 /// of seeds in `WANDER`.
 fn wander_often(seeds: u64, least: u64, start: impl Fn(u64) -> Cluster) {
     let seeds = option_env!("WANDER").and_then(|text| text.parse().ok()).unwrap_or(seeds);
-    let changes: u64 = sweep::seeds(0..seeds).map(start).map(wander).sum();
+    let changes: u64 = costly_seeds(0..seeds).map(start).map(wander).sum();
     assert!(changes > least * seeds || !sweep::is_whole(), "{changes}");
 }
 

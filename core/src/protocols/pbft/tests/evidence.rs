@@ -8,6 +8,7 @@ use crate::quorum::Byzantine;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::{Gathered, Tally};
 use crate::replica::testing::cluster::{Network, ROUGH, liars_of};
+use crate::replica::testing::costly_seeds;
 use crate::rules::Rule;
 use crate::sweep;
 use crate::types::NodeId;
@@ -84,7 +85,7 @@ fn whoever_forgets_its_word_convicts_itself() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sweep::cases(256)))]
+    #![proptest_config(ProptestConfig::with_cases(costly_seeds(0..256).count() as u32))]
     #[test]
     fn no_two_words_of_honest_replicas_convict_them(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };

@@ -12,7 +12,7 @@ use crate::types::{ClientId, Sequence, Term, Wall};
 fn on_a_slow_network_timers_grow_until_a_view_lasts_long_enough() {
     stops_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
         cluster.network.delay = (400_000, 450_000);
-        cluster.ask(1, &[1]);
+        cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
         cluster.run_until(30_000, Cluster::all_done);
     });
 }

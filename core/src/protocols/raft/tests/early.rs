@@ -19,7 +19,7 @@ fn accepted(index: u64, term: u64) -> Outcome {
 /// What `number` was told at node 1, in order.
 fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
     let answers = cluster.answers(1).into_iter();
-    answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome.clone()).collect()
+    answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome).collect()
 }
 
 #[test]

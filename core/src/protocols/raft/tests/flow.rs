@@ -225,7 +225,7 @@ const APPEND: (usize, usize) = (4, 70);
 
 /// Neither a window nor an append holds more than it may, or else it is one entry.
 fn holds_bounds(cluster: &Cluster) -> Result<(), TestCaseError> {
-    let leader = &cluster.node(1).protocol();
+    let leader = cluster.node(1).protocol();
     for progress in leader.status().progress {
         if !progress.probing && progress.snapshot.is_none() {
             let out = (progress.matched.0 + 1)..progress.next.0;

@@ -136,7 +136,7 @@ fn check_quorum_and_pre_vote_do_not_deadlock() {
     cluster.hand(2, 3, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
     for _ in 0..40 {
         let earliest =
-            (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(&cluster.node(*node).protocol()));
+            (1..=3).min_by_key(|node| crate::protocol::Protocol::next_deadline(cluster.node(*node).protocol()));
         cluster.time_out(earliest.expect("three nodes"));
         cluster.deliver();
     }

@@ -19,7 +19,7 @@ use world::Happening;
 use super::subjects::Subject;
 pub(crate) use super::subjects::settings;
 use super::{CLUSTER, RealKeys, TestRing, TestSigner};
-use crate::crypto::{Hash256, Identity, Signer, Verified, Verifier};
+use crate::crypto::{Hash256, Identity, Signer, Verifier};
 use crate::entry::Entry;
 use crate::event::Event;
 use crate::executor::testing::TestNode;
@@ -42,7 +42,6 @@ pub(crate) struct Node<S: Subject> {
     pub(crate) is_down: bool,
     /// The lead of its wall clock over the cluster's time.
     skew: u64,
-    verified: Verified,
     /// The deadline for which a wake-up is queued.
     wake: Option<Mono>,
     /// The number of writes whose completion is queued.
@@ -190,9 +189,10 @@ impl<S: Subject> Cluster<S> {
     /// Starts a node from this disk.
     pub(crate) fn start(&mut self, node: NodeId, disk: DiskImage<S::Hard>) {
         let skew = self.rng.below(50_000);
-        let executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
-        let verified = Verified::new(4_096);
-        let fresh = Node { executor, is_down: false, skew, verified, wake: None, syncing: 0, reported_at: 0 };
+        let mut executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
+        // Without a rule a replica may break the contract. `agrees` reports that.
+        executor.hook.may_halt = true;
+        let fresh = Node { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
         if let Some(before) = self.nodes.insert(node, fresh) {
             self.contradictions.extend(before.broken().map(|fact| format!("{node} stopped: {fact}")));
             self.past_events.extend(before.executor.hook.events);
@@ -209,7 +209,7 @@ impl<S: Subject> Cluster<S> {
         &self.nodes[&n(node)]
     }
 
-    pub(super) fn node_mut(&mut self, node: NodeId) -> &mut Node<S> {
+    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut Node<S> {
         self.nodes.get_mut(&node).expect("a node of the cluster")
     }
 
@@ -240,7 +240,7 @@ impl<S: Subject> Cluster<S> {
     }
 }
 
-impl<E: Clone, S: Subject<Event = Note<E>>> Cluster<S> {
+impl<E: Clone + 'static, S: Subject<Event = Note<E>>> Cluster<S> {
     /// The protocol's own events at a node since its last start.
     pub(crate) fn own_events(&self, node: u32) -> impl Iterator<Item = E> {
         let own = |note: &Note<E>| if let Note::Own(event) = note { Some(event.clone()) } else { None };

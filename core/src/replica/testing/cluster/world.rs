@@ -186,10 +186,10 @@ impl<S: Subject> Cluster<S> {
 
     /// Verifies the signatures of a message and passes it to a replica at once.
     pub(crate) fn deliver(&mut self, from: NodeId, to: NodeId, message: S::Message) {
-        let Some(node) = self.nodes.get_mut(&to).filter(|node| !node.is_down) else { return };
+        let Some(node) = self.nodes.get(&to).filter(|node| !node.is_down) else { return };
         let mut claims = Vec::new();
         node.protocol().claims(from, &message, &mut claims);
-        let is_valid = node.verified.check(&*self.verifier, &claims).is_ok();
+        let is_valid = self.verifier.verify(&claims).is_ok();
         self.forged += u64::from(!is_valid);
         self.step(to, if is_valid { Input::Receive { from, message } } else { Input::Forged { from } });
     }
