@@ -8,6 +8,7 @@ use super::cluster::{n, start, start_with};
 use super::craft::{batch, certificate_of};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{Input, Protocol as _};
+use crate::replica::testing::costly_seeds;
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
 use crate::sweep;
@@ -139,7 +140,7 @@ impl Liar {
 #[test]
 fn whatever_arrives_nothing_panics_and_little_is_kept() {
     let mut whole = 0;
-    for seed in sweep::seeds(0..400) {
+    for seed in costly_seeds(0..400) {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 4;
             config.settings.max_blocks = 24;

@@ -14,7 +14,7 @@ use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
 use crate::replica::epoch::{self, EpochProof, proof};
 use crate::replica::testing::cluster::{Network, liars_of};
-use crate::replica::testing::{bundle, sign};
+use crate::replica::testing::{bundle, costly_seeds, sign};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk};
 use crate::rng::Rng;
 use crate::rules::Rule;
@@ -161,7 +161,7 @@ pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
 
 #[test]
 fn up_to_f_liars_neither_split_the_others_nor_stop_them() {
-    let lies: u64 = sweep::seeds(0..200).map(|seed| run_and_count(if seed % 3 == 2 { 7 } else { 4 }, seed).1).sum();
+    let lies: u64 = costly_seeds(0..200).map(|seed| run_and_count(if seed % 3 == 2 { 7 } else { 4 }, seed).1).sum();
     assert!(lies > 7_000 || !sweep::is_whole(), "{lies}");
 }
 

@@ -13,7 +13,7 @@ use crate::protocols::hybrid::rounds::Mark;
 use crate::replica::evidence::tests::{Gathered, Tally};
 use crate::replica::evidence::{Attestation, Evidence, Offence, Signed};
 use crate::replica::testing::cluster::{n, settings};
-use crate::replica::testing::sign;
+use crate::replica::testing::{costly_seeds, sign};
 use crate::sweep;
 use crate::types::{NodeId, Sequence, Term};
 
@@ -52,7 +52,7 @@ fn gather(cluster: &Cluster) -> Gathered {
 #[test]
 fn liars_in_the_rounds_are_found_out_and_nobody_else() {
     let mut tally = Tally::default();
-    for seed in sweep::seeds(0..100) {
+    for seed in costly_seeds(0..100) {
         let nodes = if seed % 5 == 4 { 7 } else { 4 };
         let liars = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
         let mut cluster = Cluster::new(nodes, seed).with_liars(liars.clone());

@@ -9,10 +9,9 @@ use crate::protocols::pbft::{
     Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport,
     Subject, Value, ViewChange, Vote,
 };
-use crate::replica::testing::bundle;
+use crate::replica::testing::{bundle, costly_seeds};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
-use crate::sweep;
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, Mono, NodeId, RequestNumber, Sequence, Term, Ticket, Wall,
 };
@@ -167,7 +166,7 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
 #[test]
 fn no_sequence_of_messages_panics_or_fills_the_memory() {
     let mut halted = 0;
-    for seed in sweep::seeds(0..2_000) {
+    for seed in costly_seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);
         let mut alone = Alone::new(2);
         for _ in 0..300 {

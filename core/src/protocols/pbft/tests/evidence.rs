@@ -34,7 +34,7 @@ fn judge_run(nodes: u32, seed: u64, rounds: u64, liars: &[NodeId], tally: &mut T
 #[test]
 fn liars_are_convicted_and_nobody_else() {
     let mut tally = Tally::default();
-    for seed in sweep::seeds(0..100) {
+    for seed in costly_seeds(0..100) {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
         judge_run(nodes, seed, 25, &liars_of(nodes, seed), &mut tally);
     }

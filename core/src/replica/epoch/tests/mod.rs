@@ -19,7 +19,7 @@ use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
 use crate::replica::testing::cluster::{self, n, settings};
 use crate::replica::testing::epochs::{Case, change_by, ids, swap};
-use crate::replica::testing::{CLUSTER, TestSigner, sample, sign};
+use crate::replica::testing::{CLUSTER, TestSigner, costly_seeds, sample, sign};
 use crate::rules::Switches;
 use crate::sweep;
 use crate::types::{ClientId, Digest, NodeId, RequestNumber};

@@ -33,7 +33,7 @@ fn rough<P: Case>(seed: u64) -> Cluster<P> {
 
 fn replicas_agree_and_are_live_after_calm_whatever_changes<P: Case>() {
     let (mut changes, mut without_state) = (0, 0);
-    for seed in sweep::seeds(0..200) {
+    for seed in costly_seeds(0..200) {
         let cluster = rough::<P>(seed);
         changes += cluster.newest_epoch();
         let fetched = |event: &Event| matches!(event, Event::Begun { with_state: false, votes: true, .. });

@@ -245,7 +245,7 @@ fn signs_of_one_without_a_vote_count_for_nothing() {
 #[test]
 fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
     let (mut changes, mut switches) = (0, 0);
-    for seed in sweep::seeds(0..150) {
+    for seed in costly_seeds(0..150) {
         let mut cluster = cluster::<Replica>(2, seed);
         if seed % 2 == 1 {
             cluster.liars.insert(n(1));

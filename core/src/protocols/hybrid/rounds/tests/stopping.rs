@@ -10,7 +10,7 @@ use crate::protocols::hybrid::history::{Stop, begin, is_enough};
 use crate::protocols::hybrid::rounds::ChainLink;
 use crate::quorum::Byzantine;
 use crate::replica::testing::cluster::{ROUGH, n};
-use crate::replica::testing::sign;
+use crate::replica::testing::{costly_seeds, sign};
 use crate::rules::Rule;
 use crate::sweep;
 use crate::types::{NodeId, Sequence};
@@ -97,7 +97,7 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
 #[test]
 fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_say() {
     for (nodes, seeds, least) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
-        let committed: u64 = sweep::seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
+        let committed: u64 = costly_seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
         assert!(committed > least || !sweep::is_whole(), "{nodes} replicas have committed {committed} links");
     }
 }
