@@ -77,7 +77,7 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
                 let end = bft.ended().filter(|end| end.0 % 4 == 0)?;
                 Some(bft.stable_checkpoint().is_some_and(|stable| stable.checkpoint.sequence == end))
             };
-            for at_end in cluster.nodes.values().filter_map(|node| of(&node.protocol())) {
+            for at_end in cluster.nodes.values().filter_map(|node| of(node.protocol())) {
                 (ended, proven) = (true, proven || at_end);
             }
         }

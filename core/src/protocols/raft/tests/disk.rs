@@ -41,7 +41,7 @@ fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
     }
 }
 
-/// Whoever plays elections by hand makes a timer run out while a write is on its way.
+/// A user may fire a timer by hand while a write is in flight.
 #[test]
 fn time_that_a_clock_skips_is_no_time_in_which_a_disk_hung() {
     for by_hand in [true, false] {

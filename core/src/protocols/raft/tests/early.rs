@@ -16,7 +16,7 @@ fn accepted(index: u64, term: u64) -> Outcome {
     Outcome::Accepted { index: LogIndex(index), term: Term(term) }
 }
 
-/// What `number` was told at node 1, in order.
+/// The answers of node 1 to request `number`, in order.
 fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
     let answers = cluster.answers(1).into_iter();
     answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome).collect()

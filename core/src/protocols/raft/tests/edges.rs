@@ -94,7 +94,7 @@ fn an_edge_that_leaves_and_comes_back_with_the_same_ranges_goes_on_where_it_was(
     assert_eq!(cluster.role(4), Role::Edge);
 }
 
-/// What another subscription holds is in no entry that was kept for this one.
+/// The entries kept for one subscription lack the data of another.
 #[test]
 fn another_subscription_is_another_snapshot() {
     for rule_on in [true, false] {

@@ -123,7 +123,7 @@ fn too_many_uncommitted_bytes_are_refused_until_they_are_committed() {
     }
 }
 
-/// What older leaders left uncommitted counts at the new one, who did not append it itself.
+/// Uncommitted entries of older leaders count at the new leader too.
 #[test]
 fn a_new_leader_counts_what_it_finds_uncommitted() {
     let mut cluster = Cluster::with(3, |config| {

@@ -91,7 +91,7 @@ fn after_the_shortest_election_timeout_a_candidate_gets_the_vote() {
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
 }
 
-/// What was promised to a leader holds although the node learns of a higher term in another way.
+/// A promise to a leader holds even if the node learns of a higher term in another way.
 #[test]
 fn a_higher_term_in_another_message_does_not_end_the_silence() {
     let mut cluster = led(|_| {});

@@ -46,7 +46,7 @@ fn a_learner_gets_the_log_and_has_no_vote() {
     assert_eq!((cluster.terms(4).len(), cluster.commit(1)), (3, 2));
 }
 
-/// Who was removed and hears nothing more must not send clients to its last leader for ever.
+/// A removed node that hears nothing more must not send clients to its last leader for ever.
 #[test]
 fn a_node_without_a_vote_forgets_a_silent_leader() {
     let mut cluster = with_learner(|_| {});

@@ -184,7 +184,7 @@ fn an_observer_that_leaves_learns_of_it_and_is_fed_no_more() {
     }
 }
 
-/// Who was removed may come back as something else; its log is brought in line like any other.
+/// A removed node may return in another role. The leader repairs its log like any other.
 #[test]
 fn a_voter_that_left_comes_back_as_an_observer_and_an_observer_as_a_learner() {
     let mut cluster = observed(|_| {});

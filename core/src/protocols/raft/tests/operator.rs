@@ -140,7 +140,7 @@ fn a_learner_that_has_caught_up_is_told_of_once() {
     assert_eq!(told(&cluster), [(4, 5)], "a voter that becomes a learner has the log");
 }
 
-/// Every change of voters is joint (Raft paper §6), also where one stays without its vote.
+/// Every change of voters is joint (Raft paper §6), even if one stays without its vote.
 #[test]
 fn a_voter_becomes_a_learner_without_leaving() {
     let mut cluster = led();

@@ -94,7 +94,7 @@ fn a_candidate_that_sees_a_higher_term_reverts_to_a_follower_without_a_vote() {
     }
 }
 
-/// §5.2: where the leader's term is "smaller than the candidate's current term, then the candidate rejects the RPC and
+/// §5.2: if the leader's term is "smaller than the candidate's current term, then the candidate rejects the RPC and
 /// continues in candidate state".
 #[test]
 fn a_candidate_refuses_a_leader_of_an_older_term_and_goes_on() {

@@ -14,7 +14,7 @@ use crate::snapshot::Base;
 use crate::sweep;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// What is done to a log; numbers are taken as far as they make sense.
+/// An operation on a log. The test clamps its numbers to valid ones.
 #[derive(Clone, Debug)]
 enum Change {
     /// Appends an entry whose term is this much higher than the last one, with a payload of this length.
@@ -114,7 +114,7 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What a leader learns of a follower.
+/// An update of a follower's progress.
 #[derive(Clone, Debug)]
 enum News {
     Sent(u64),

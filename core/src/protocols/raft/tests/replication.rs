@@ -114,7 +114,7 @@ fn an_append_after_an_entry_of_another_term_is_refused() {
 #[test]
 fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
-    // What is refused: the index that was asked for, the follower's term there, and where that term begins.
+    // A refusal names the requested index, the follower's term there, and the first index of that term.
     type Refused = (u64, Option<u64>, u64);
     let followers: [(&[u64], &[Refused]); 6] = [
         (&[1, 1, 1, 4, 4, 5, 5, 6, 6], &[(10, None, 10)]),
@@ -214,7 +214,7 @@ fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
     }
 }
 
-/// Trap: a commit in an unsynced log, where there is one node only (etcd#14370).
+/// Trap: a commit in an unsynced log of a single node (etcd#14370).
 #[test]
 fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
     for rule_on in [true, false] {

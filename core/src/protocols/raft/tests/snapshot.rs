@@ -212,7 +212,7 @@ fn entries_that_follow_the_snapshots_last_entry_stay() {
     }
 }
 
-/// Figure 13, step 7: "Discard the entire log" where it does not hold the snapshot's last entry.
+/// Figure 13, step 7: "Discard the entire log" if it does not hold the snapshot's last entry.
 #[test]
 fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
     let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2, 2]], |_| {});
@@ -408,7 +408,7 @@ fn a_snapshot_carries_the_members_of_its_index() {
     cluster.propose(1);
     cluster.reconfigure(1, &[5], &[], &[]);
     cluster.deliver_among(&[1, 2]);
-    // What the log holds after the snapshot acts on top of it, also after a restart.
+    // Configurations in the log override that of the snapshot, even after a restart.
     cluster.restart(n(1));
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![4, 5]]);
     assert_eq!(cluster.node(1).disk().snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(1));
@@ -429,7 +429,7 @@ fn a_snapshot_that_is_being_made_keeps_the_members_of_its_own_index() {
     assert_eq!(cluster.node(1).disk().snapshot.as_ref().map(|held| held.meta.membership.learners.len()), Some(0));
 }
 
-/// Who is given a snapshot in the place of the log learns from it who the members are.
+/// A node that gets a snapshot in place of the log learns the members from it.
 #[test]
 fn a_node_learns_the_members_from_a_snapshot() {
     let mut cluster = Cluster::with_spares(3, 5, |config| config.snapshots.retained_entries = 0);

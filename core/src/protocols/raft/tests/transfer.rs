@@ -81,7 +81,7 @@ fn a_leader_that_is_elected_again_takes_proposals() {
     assert_eq!(cluster.terms(1).len(), before + 1);
 }
 
-/// Trap 15: a lease does not survive the order to campaign, also where the transfer is given up.
+/// Trap 15: a lease does not survive the order to campaign, even if the transfer is given up.
 #[test]
 fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
     for rule_on in [true, false] {
