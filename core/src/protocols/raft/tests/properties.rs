@@ -11,9 +11,10 @@ use crate::membership::{Membership, MembershipChange};
 use crate::protocols::raft::Log;
 use crate::quorum::{Majority, QuorumSystem as _};
 use crate::snapshot::Base;
+use crate::sweep;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// What is done to a log; numbers are taken as far as they make sense.
+/// An operation on a log. The test clamps its numbers to valid ones.
 #[derive(Clone, Debug)]
 enum Change {
     /// Appends an entry whose term is this much higher than the last one, with a payload of this length.
@@ -113,7 +114,7 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What a leader learns of a follower.
+/// An update of a follower's progress.
 #[derive(Clone, Debug)]
 enum News {
     Sent(u64),
@@ -138,7 +139,7 @@ fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
 
     #[test]
     fn a_log_is_a_list_that_may_have_lost_its_beginning(changes in prop::collection::vec(change(), 0..40)) {
