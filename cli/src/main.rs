@@ -3,6 +3,7 @@
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, bad input; 3, an error of the environment; 4,
 //! *undecided*: nothing failed, but a check ran out of its budget.
 
+mod completions;
 mod exhaust;
 mod explore;
 mod failure;
@@ -11,6 +12,7 @@ mod figure;
 mod native;
 mod number;
 mod operator;
+mod page;
 mod reference;
 mod report;
 mod run;
@@ -67,6 +69,7 @@ enum Command {
     Federation(federation::Arguments),
     #[command(flatten)]
     Native(native::Command),
+    Completions(completions::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -87,6 +90,7 @@ fn main() -> ExitCode {
         Command::Figure(arguments) => figure::run(arguments),
         Command::Federation(arguments) => federation::run(arguments),
         Command::Native(command) => native::run(command),
+        Command::Completions(arguments) => completions::run(arguments, &Arguments::command()),
     };
     done.unwrap_or_else(|failure| failure.report())
 }

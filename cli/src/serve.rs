@@ -12,10 +12,11 @@ use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_node::config::{ConfigError, NodeConfig};
 use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, ROOM, random_token};
-use quorumscope_relay::{PEER_PATH, Relay, RelayError, RoomSettings, Settings, Tokens};
+use quorumscope_relay::{PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Tokens};
 
 use crate::native::told_to_stop;
 use crate::number::whole;
+use crate::page::{self, GET_A_PAGE};
 
 /// When native nodes make snapshots: a node's log stays far below what fits into one frame, and a node that was away
 /// for a moment needs none.
@@ -27,9 +28,6 @@ const SNAPSHOTS: Snapshots = Snapshots {
     chunk_bytes: 64 << 10,
     max_bytes: 64 << 20,
 };
-
-/// Where the page is built to, seen from the folder of the project.
-pub const BUILT_PAGE: &str = "dist";
 
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
@@ -52,7 +50,7 @@ pub struct Serve {
     /// Start no nodes, and show the cluster of this node.toml. Its `relay.token_file` holds the nodes' token
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "spares", "profile", "data"])]
     watch: Option<PathBuf>,
-    /// Folder of the built page [default: dist, where `cargo xtask page` builds it]
+    /// Folder of the built page [default: the page inside the binary, or else dist]
     #[arg(long, value_name = "DIR")]
     page: Option<PathBuf>,
     /// A host name under which browsers may open the page, beside localhost and IP addresses; may be given several times
@@ -70,8 +68,8 @@ pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
 enum ServeError {
     #[error("{0} holds no page (no index.html): give the folder of a built page")]
     NoPage(PathBuf),
-    #[error("there is no page in {0}: build it with `cargo xtask page`, or name its folder with --page DIR")]
-    NotBuilt(PathBuf),
+    #[error("there is no page inside this binary or in dist: {GET_A_PAGE}, or name a folder with --page DIR")]
+    NotBuilt,
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("{0}; write a long random secret into a file, and set `url` and `token_file` in [relay] of each node")]
@@ -91,7 +89,7 @@ impl ServeError {
     fn code(&self) -> u8 {
         match self {
             Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => 2,
-            Self::NotBuilt(_) | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => 3,
+            Self::NotBuilt | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => 3,
         }
     }
 }
@@ -176,12 +174,12 @@ fn what_runs(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> 
     format!("{nodes} native nodes{waiting}, profile {name}, {kept}.")
 }
 
-fn find_page(named: Option<&Path>) -> Result<PathBuf, ServeError> {
-    let folder = named.unwrap_or(Path::new(BUILT_PAGE)).to_path_buf();
-    match (folder.join("index.html").is_file(), named) {
-        (true, _) => Ok(folder),
-        (false, Some(_)) => Err(ServeError::NoPage(folder)),
-        (false, None) => Err(ServeError::NotBuilt(folder)),
+fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
+    let page = page::choose(named);
+    match (page.text("index.html"), named) {
+        (Some(_), _) => Ok(page),
+        (None, Some(folder)) => Err(ServeError::NoPage(folder.into())),
+        (None, None) => Err(ServeError::NotBuilt),
     }
 }
 
@@ -210,7 +208,7 @@ mod tests {
         let folder = Path::new("/nonexistent");
         assert!(find_page(Some(folder)).unwrap_err().to_string().contains("/nonexistent"));
         assert_eq!(find_page(Some(folder)).unwrap_err().code(), 2);
-        assert!(ServeError::NotBuilt(BUILT_PAGE.into()).to_string().contains("cargo xtask page"));
+        assert!(ServeError::NotBuilt.to_string().contains("cargo xtask page"));
     }
 
     #[test]

@@ -1,5 +1,5 @@
 // Builds the documentation site into dist/docs. docs/decisions/site.md gives the reasons for the tools.
-import { cpSync, existsSync, rmSync } from "node:fs";
+import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
 import Eleventy from "@11ty/eleventy";
 import highlight from "@11ty/eleventy-plugin-syntaxhighlight";
@@ -11,7 +11,9 @@ import { menu, pages } from "./contents.js";
 import { reference } from "./generated.js";
 import { list, root } from "./sources.js";
 
-const output = join(root, "dist/docs");
+/** The site moves to dist/docs when it is complete, because `./run` serves that folder meanwhile. */
+const STAGING = "target/docs.new";
+const output = join(root, STAGING);
 const images = new Map();
 
 /** Turns a link between files of the repository into a relative link of the site. "/" is the site's root. */
@@ -82,14 +84,18 @@ function checked(response) {
 
 process.chdir(root);
 rmSync(output, { recursive: true, force: true });
-for (const path of [".png", ".gif", ".svg"].flatMap((ending) => list("docs", ending))) {
+const pictures = [".png", ".gif", ".svg"].flatMap((ending) => list("docs", ending));
+for (const path of pictures.filter((path) => !path.startsWith("docs/site/"))) {
   images.set(path, await imageSizeFromFile(path));
-  cpSync(path, join(root, "dist", path));
+  cpSync(path, join(output, posix.relative("docs", path)));
 }
 for (const name of ["style.css", "icon.svg"]) cpSync(join("docs/site/theme", name), join(output, name));
-await new Eleventy("docs/site/theme", "dist/docs", { config, configPath: false, quietMode: true }).write();
+await new Eleventy("docs/site/theme", STAGING, { config, configPath: false, quietMode: true }).write();
 
 const { index } = checked(await pagefind.createIndex({ excludeSelectors: ["pre.language-toml"] }));
 checked(await index.addDirectory({ path: output }));
 checked(await index.writeFiles({ outputPath: join(output, "pagefind") }));
 await pagefind.close();
+
+rmSync("dist/docs", { recursive: true, force: true });
+renameSync(output, "dist/docs");

@@ -2,8 +2,8 @@
 //!
 //! The relay keeps *rooms*. Nodes exchange the protocol's messages through their room and publish records; observers
 //! and controllers receive the stream of records; a host executes the controllers' commands. The relay does not parse
-//! protocol messages. It can drop or delay them, and tells the sender when it does. It also serves the built page from
-//! a folder.
+//! protocol messages. It can drop or delay them, and tells the sender when it does. It also serves the built
+//! page.
 //!
 //! One connection cannot harm the others:
 //! - Every queue is bounded. The relay disconnects a node or host that stops reading. A slow observer loses its backlog
@@ -15,6 +15,7 @@
 //! Left out so far: sealed frames between nodes, several relays as one.
 //! Read `room` next.
 
+mod built_in;
 mod connection;
 mod embedding;
 mod guard;
@@ -27,6 +28,8 @@ mod story;
 mod stream;
 mod tokens;
 
+pub use built_in::{BuiltIn, Content};
+pub use page::Page;
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
 pub use story::Published;
 pub use tokens::{RoomSettings, Tokens};

@@ -1,20 +1,50 @@
-//! How does the built page reach a browser?
+//! Serves the built page, from one folder or from files inside the program.
 //!
-//! From one folder, and from nowhere else: `ServeDir` refuses paths that leave
-//! it. The page may load and connect to this relay alone; a browser asks for
-//! every file whether it has changed, so that a rebuilt page is never mixed.
+//! `ServeDir` serves both, and refuses paths that leave them. The page may load from and connect to this relay alone.
+//! A browser revalidates every file, so it never mixes two builds.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use axum::Router;
-use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, REFRESH, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS,
+};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::response::IntoResponse;
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::get;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sha2::{Digest as _, Sha256};
 use tower_http::services::ServeDir;
 use tower_http::set_header::SetResponseHeaderLayer;
+
+use crate::built_in::BuiltIn;
+
+/// `./run` keeps this file in the folder until it has built all parts of the page.
+const UNFINISHED: &str = "unfinished.html";
+
+/// A browser asks for an unfinished part again after this many seconds.
+const RETRY_SECONDS: &str = "3";
+
+/// The source of the page's files.
+#[derive(Clone, Debug)]
+pub enum Page {
+    /// A folder on disk.
+    Folder(PathBuf),
+    /// Files inside the program.
+    BuiltIn(BuiltIn),
+}
+
+impl Page {
+    /// The text of one file, if the page has it.
+    #[must_use]
+    pub fn text(&self, name: &str) -> Option<String> {
+        match self {
+            Self::Folder(folder) => std::fs::read_to_string(folder.join(name)).ok(),
+            Self::BuiltIn(BuiltIn(find)) => String::from_utf8(find(name)?.0.into_owned()).ok(),
+        }
+    }
+}
 
 /// What the page may do. Scripts and wasm are its own: files from here, and the inline scripts that stand in its
 /// `index.html` when the relay starts, named by their digests. Styles may be set on elements, which is how the scene
@@ -39,18 +69,29 @@ fn inline_scripts(index: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Serves `folder` at `/`; without a folder there is no page, and the answer says so.
-pub(crate) fn page(folder: Option<&Path>) -> Router {
-    let router = match folder {
-        Some(folder) => {
-            let files = ServeDir::new(folder).precompressed_br().precompressed_gzip();
-            Router::new().fallback_service(files)
+/// Answers a request for a file that the folder does not have.
+async fn missing(unfinished: PathBuf) -> Response {
+    let Ok(html) = tokio::fs::read(unfinished).await else { return StatusCode::NOT_FOUND.into_response() };
+    let again = [(RETRY_AFTER, RETRY_SECONDS), (REFRESH, RETRY_SECONDS)];
+    (StatusCode::SERVICE_UNAVAILABLE, again, Html(html)).into_response()
+}
+
+/// Serves the page at `/`. Without a page, the answer says so.
+pub(crate) fn page(page: Option<&Page>) -> Router {
+    let router = match page {
+        Some(Page::Folder(folder)) => {
+            let unfinished = folder.join(UNFINISHED);
+            let files = ServeDir::new(folder).fallback(get(move || missing(unfinished)));
+            Router::new().fallback_service(files.precompressed_br().precompressed_gzip())
+        }
+        Some(Page::BuiltIn(files)) => {
+            Router::new().fallback_service(ServeDir::with_backend("", *files).precompressed_br().precompressed_gzip())
         }
         None => Router::new().fallback(|| async {
             (StatusCode::NOT_FOUND, "this relay serves no page; start it with --page DIR\n").into_response()
         }),
     };
-    let index = folder.and_then(|folder| std::fs::read_to_string(folder.join("index.html")).ok());
+    let index = page.and_then(|page| page.text("index.html"));
     // A digest in base64 is a valid header value.
     let policy = HeaderValue::from_str(&policy(index.as_deref().unwrap_or_default()));
     let policy = policy.unwrap_or(HeaderValue::from_static("default-src 'none'"));
@@ -67,7 +108,73 @@ pub(crate) fn page(folder: Option<&Path>) -> Router {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use axum::body::{Body, Bytes, to_bytes};
+    use axum::http::{HeaderMap, Request};
+    use tower_service::Service as _;
+
     use super::*;
+    use crate::built_in::Content;
+
+    async fn ask(from: &Page, path: &str, header: (&str, &str)) -> (u16, HeaderMap, Bytes) {
+        let request = Request::get(path).header(header.0, header.1).body(Body::empty()).unwrap();
+        let (head, body) = page(Some(from)).call(request).await.unwrap().into_parts();
+        (head.status.as_u16(), head.headers, to_bytes(body, usize::MAX).await.unwrap())
+    }
+
+    #[tokio::test]
+    async fn built_in_files_get_the_same_answers_as_a_folder() {
+        const FILES: [(&str, &str); 5] = [
+            ("index.html", "<script>start()</script>"),
+            ("a.wasm", "plain"),
+            ("a.wasm.br", "brotli"),
+            ("a.wasm.gz", "gzip"),
+            ("docs/index.html", "docs"),
+        ];
+        const CHANGED: std::time::SystemTime = std::time::UNIX_EPOCH;
+        fn find(path: &str) -> Option<Content> {
+            FILES.iter().find(|(name, _)| *name == path).map(|(_, text)| (text.as_bytes().into(), CHANGED))
+        }
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("docs")).unwrap();
+        for (name, text) in FILES {
+            fs::write(folder.path().join(name), text).unwrap();
+            fs::File::open(folder.path().join(name)).unwrap().set_modified(CHANGED).unwrap();
+        }
+        let (built_in, on_disk) = (Page::BuiltIn(BuiltIn(find)), Page::Folder(folder.path().into()));
+        for (path, header, status, body) in [
+            ("/", ("accept-encoding", "br"), 200, FILES[0].1),
+            ("/a.wasm", ("accept-encoding", "gzip, br"), 200, "brotli"),
+            ("/a.wasm", ("accept-encoding", "gzip"), 200, "gzip"),
+            ("/a.wasm", ("range", "bytes=1-3"), 206, "lai"),
+            ("/a.wasm", ("if-modified-since", "Thu, 01 Jan 1970 00:00:00 GMT"), 304, ""),
+            ("/docs", ("accept", "*/*"), 307, ""),
+            ("/docs/", ("accept", "*/*"), 200, "docs"),
+            ("/docs/../a.wasm", ("accept", "*/*"), 404, ""),
+            ("/b.wasm", ("accept", "*/*"), 404, ""),
+        ] {
+            let answer = ask(&built_in, path, header).await;
+            assert_eq!((answer.0, &answer.2[..]), (status, body.as_bytes()), "{path}, {header:?}");
+            assert_eq!(answer, ask(&on_disk, path, header).await, "{path}, {header:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_missing_file_is_unavailable_until_the_build_has_finished() {
+        let folder = tempfile::tempdir().unwrap();
+        let (page, html) = (Page::Folder(folder.path().into()), ("accept", "text/html"));
+        fs::write(folder.path().join("index.html"), "laboratory").unwrap();
+        fs::write(folder.path().join(UNFINISHED), "building").unwrap();
+        assert_eq!(ask(&page, "/", html).await.2, "laboratory");
+        for path in ["/map.html", "/docs/"] {
+            let (status, headers, body) = ask(&page, path, html).await;
+            assert_eq!((status, &body[..]), (503, &b"building"[..]));
+            assert!(headers.contains_key(RETRY_AFTER) && headers.contains_key(REFRESH));
+        }
+        fs::remove_file(folder.path().join(UNFINISHED)).unwrap();
+        assert_eq!(ask(&page, "/map.html", html).await.0, 404);
+    }
 
     #[test]
     fn a_pages_own_inline_script_may_run_and_no_other() {

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,8 +37,8 @@ pub const PEER_PATH: &str = "/peer";
 pub struct Settings {
     /// Where to listen; port 0 takes any free one.
     pub listen: SocketAddr,
-    /// Folder of the built page, where there is one.
-    pub page: Option<PathBuf>,
+    /// The page to serve, if any.
+    pub page: Option<page::Page>,
     /// Names beside IP addresses and `localhost` by which the relay may be called.
     pub allowed_hosts: Vec<String>,
     /// Its rooms.
@@ -104,7 +103,7 @@ impl Relay {
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router =
             Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
-                page::page(settings.page.as_deref()).layer(axum::middleware::map_response(crate::embedding::allow)),
+                page::page(settings.page.as_ref()).layer(axum::middleware::map_response(crate::embedding::allow)),
             );
         Ok(Self { listener, address, router, hosts, rooms, stop })
     }

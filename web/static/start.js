@@ -1,16 +1,13 @@
-// Starts the page with the first part of its module, then fetches the rest (docs/decisions/download-size.md).
+// Starts the page and its worker.
 import init, { start } from "./quorumscope_web.js";
-import { buildOf, compile, link, linkOnDemand } from "./rest.js";
 
 const sibling = name => new URL(name, import.meta.url).href;
 
-/** The first part covers a first visit. A link or a later lesson may open on any protocol. */
-function isFirstVisit() {
-  try {
-    return !location.hash && !localStorage.getItem("quorumscope.lessons");
-  } catch {
-    return true; // The browser refuses storage, so it has kept no lesson.
-  }
+/** Compiles a download. Streaming needs the right type, and some servers send another. */
+async function compile(response) {
+  if (!response.ok) throw new Error(`${response.url} answered with status ${response.status}`);
+  const streams = response.headers.get("content-type") === "application/wasm";
+  return streams ? WebAssembly.compileStreaming(response) : WebAssembly.compile(await response.arrayBuffer());
 }
 
 function startWorker() {
@@ -19,18 +16,6 @@ function startWorker() {
   } catch {
     return undefined; // The page simulates in its own thread.
   }
-}
-
-/** Covers the page with the reason why it cannot go on. */
-function stop(dialog, reason) {
-  if (dialog.open) return;
-  // The interrupted call throws, and so may each later one. The dialog has explained that.
-  for (const kind of ["error", "unhandledrejection"]) addEventListener(kind, event => event.preventDefault());
-  dialog.querySelector("small").textContent = `The browser says: ${reason}`;
-  dialog.querySelector("button").onclick = () => location.reload();
-  dialog.onclose = () => dialog.showModal();
-  document.body.append(dialog);
-  dialog.showModal();
 }
 
 /** Sends dropped or chosen files to story.html, unless they are one trace. A live page keeps its recording. */
@@ -61,27 +46,12 @@ function watchFiles() {
 
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
-  const dialog = document.getElementById("incomplete");
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
-  worker?.addEventListener("message", ({ data }) => data.failed && stop(dialog, data.failed));
-
-  const first = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));
-  const exports = await init({ module_or_path: first });
-  const isSplit = buildOf(first) !== "";
-  const restUrl = sibling(`quorumscope_web.rest.wasm?${buildOf(first)}`);
-  const loadRest = async () => {
-    const rest = await compile(await fetch(restUrl));
-    link(first, exports, rest);
-    performance.mark("rest linked");
-    return rest;
-  };
-  if (isSplit) linkOnDemand(first, exports, restUrl, error => stop(dialog, error.message));
-  const rest = isSplit && !isFirstVisit() ? await loadRest() : undefined;
+  const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));
+  await init({ module_or_path: module });
   // No `await` between these two: the page has to listen before the worker answers.
-  worker?.postMessage({ first, rest, restUrl });
+  worker?.postMessage(module);
   start(worker);
   watchFiles();
-  // If this download fails, the first call that needs the rest tries again.
-  if (isSplit && !rest) loadRest().then(rest => worker?.postMessage({ rest }), () => {});
 }

@@ -1,8 +1,13 @@
 // Trace files are read and written by a module of their own, which is fetched when it is first needed.
 // One that could not be fetched, or ran out of memory, is fetched anew: some browsers keep it under its address.
 let module, tries = 0;
+/** Fails with the server's status if there is one. `./run` answers 503 until it has built the module. */
+const explain = async error => {
+  const answer = await fetch(new URL("quorumscope_traces.js", import.meta.url), { method: "HEAD" });
+  throw answer.ok ? error : answer.status;
+};
 const load = async () => {
-  const found = await import(`./quorumscope_traces.js?${tries++}`);
+  const found = await import(`./quorumscope_traces.js?${tries++}`).catch(explain);
   await found.default();
   return found;
 };

@@ -1,8 +1,8 @@
 // Makes two modules of one. They share the memory, the globals and the tables, and call each other through table 0.
 //
 // A function of the rest has an empty slot until the rest is linked. The first part checks a slot before it calls it.
-// If the slot is empty, it calls the last slot, where the loader may have put a handler. Without one the call traps.
-// web/static/rest.js is the loader.
+// If the slot is empty, it calls the last slot, where a test may have put a handler. Without one the call traps.
+// wasm/package/element/rest.js is the loader.
 import { createHash } from "node:crypto";
 import { I32, KIND, OP, VOID, instruction, typeIndex, unsigned, withCustomSection, writeModule } from "./binary.mjs";
 import { splitData } from "./data.mjs";

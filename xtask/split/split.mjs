@@ -1,4 +1,4 @@
-// Splits a wasm module into the code that a first visit runs, and the rest (docs/decisions/download-size.md).
+// Splits a wasm module into the code that common figures run, and the rest (docs/decisions/download-size.md).
 import { KIND, OP, Reader, instruction, readBody, readModule, subsection, writeModule } from "./binary.mjs";
 import { outlineAll, outlineBranches, startsBranch } from "./outline.mjs";
 import { callees, writeParts } from "./parts.mjs";
@@ -9,8 +9,8 @@ const MOST_PROBES = 1 << 19;
 /** A call that stops at missing code must not leave an allocator half updated, so these functions stay whole. */
 const ALLOCATORS = /talc|__rust_\w*alloc|__externref_/;
 
-/** Which of these run depends on hash seeds and on the order of a browser's events, so they stay whole too. */
-const UNPREDICTABLE = /hashbrown|indexmap|yew\d+(dom_bundle|scheduler)/;
+/** Which of these run depends on hash seeds, so they stay whole too. */
+const UNPREDICTABLE = /hashbrown|indexmap/;
 
 /** The module with a probe at the start of each branch. Each body gets `probes`: their addresses by instruction. */
 function instrument(module) {

@@ -7,11 +7,20 @@ import visit, { play } from "./visit-figure.mjs";
 
 const read = path => readFileSync(new URL(`../../${path}`, import.meta.url));
 // Node 20 would take a .js file for CommonJS.
-const loader = read("web/static/rest.js").toString("base64");
-const { link, onMissing } = await import(`data:text/javascript;base64,${loader}`);
+const loader = read("wasm/package/element/rest.js").toString("base64");
+const { buildOf, link } = await import(`data:text/javascript;base64,${loader}`);
 const compile = ending => new WebAssembly.Module(read(`target/element/engine${ending}.wasm`));
 const [whole, first, rest] = ["_bg", ".first", ".rest"].map(compile);
 const start = module => instantiate(read("target/element/engine.js").toString(), module);
+
+/** `(module (func (export "f") (import "" "f")))`: a table accepts a JavaScript function only from a module. */
+const WRAPPER = [0, 97, 115, 109, 1, 0, 0, 0, 1, 4, 1, 96, 0, 0, 2, 6, 1, 0, 1, 102, 0, 0, 7, 5, 1, 1, 102, 0, 0];
+
+/** Runs `handler` when the first part calls code that is missing. The call goes on if the handler links the rest. */
+function onMissing({ $table0: table }, handler) {
+  const wrapper = new WebAssembly.Instance(new WebAssembly.Module(new Uint8Array(WRAPPER)), { "": { f: handler } });
+  table.set(table.length - 1, wrapper.exports.f);
+}
 
 function show({ Figure }, name) {
   const figure = new Figure(name, {});
@@ -46,6 +55,8 @@ test("a call of missing code traps, and other figures go on", () => {
 });
 
 test("the rest of another build is refused", () => {
-  const other = new WebAssembly.Module(read("dist/quorumscope_web.rest.wasm"));
+  const bytes = read("target/element/engine.rest.wasm");
+  bytes.write("x", bytes.lastIndexOf(buildOf(rest)));
+  const other = new WebAssembly.Module(bytes);
   assert.throws(() => link(first, start(first).exports, other), /another version/);
 });

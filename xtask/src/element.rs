@@ -28,7 +28,7 @@ fn bundler(out: &Path) -> Result<Command> {
     tools::npm()?;
     let glue = place::root().join("target/element");
     fs::create_dir_all(&glue)?;
-    crate::size::split("figure", &engine(), "engine", &glue)?;
+    crate::size::split(&engine(), "engine", &glue)?;
     let mut command = Command::new("node");
     command.arg(package::sources().join("element/build.mjs")).arg(glue).arg(out);
     Ok(command)

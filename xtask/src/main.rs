@@ -8,6 +8,7 @@
 //! `gate.rs` for what is tested, `page.rs` for what a browser downloads.
 
 mod circles;
+mod dist;
 mod element;
 mod events;
 mod gate;
@@ -20,6 +21,7 @@ mod package;
 mod page;
 mod peers;
 mod place;
+mod run;
 mod site;
 mod size;
 mod tools;
@@ -48,6 +50,8 @@ enum Task {
     Package,
     /// Build the page into dist/ and the documentation site into dist/docs/
     Docs,
+    /// Build a release into target/dist/: the executable with the page inside, the npm tarball, the site, checksums
+    Dist,
     /// Test the npm package in site generators, frameworks, runtimes and bundlers
     EmbedMatrix {
         /// Rows of docs/embed-matrix.md to run; all of them without a name
@@ -116,12 +120,15 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// Build the page and serve it with live native nodes
+    /// Serve the laboratory with live native nodes, and build the other pages in the background
     Run {
         /// Arguments of `quorumscope serve`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
     },
+    /// The background build of `run`
+    #[command(hide = true)]
+    Finish,
     /// Run the gate, or only the steps named
     Test {
         /// Steps to run; all of them without a name
@@ -153,11 +160,8 @@ fn start(task: Task) -> Result<ExitCode> {
             package::build()?;
             Ok(ExitCode::SUCCESS)
         }
-        Task::Docs => {
-            page::build_with_server()?;
-            site::build()?;
-            Ok(ExitCode::SUCCESS)
-        }
+        Task::Docs => site::build_with_page().map(|()| ExitCode::SUCCESS),
+        Task::Dist => dist::build().map(|()| ExitCode::SUCCESS),
         Task::EmbedMatrix { names } => {
             package::matrix(&names)?;
             Ok(ExitCode::SUCCESS)
@@ -185,7 +189,8 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
-        Task::Run { serve } => page::serve(&serve),
+        Task::Run { serve } => run::serve(&serve),
+        Task::Finish => run::finish().map(|()| ExitCode::SUCCESS),
         Task::Test { steps } => gate::run(&steps),
     }
 }

@@ -31,10 +31,7 @@ pub fn build() -> Result<()> {
     let module = place::target().join(wasm).join(profile).join("quorumscope_wasm.wasm");
 
     let folder = folder();
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
-    }
-    fs::create_dir_all(&folder)?;
+    place::empty(&folder)?;
     tools::bindgen(&module, "quorumscope")
         .web(true)?
         .typescript(true)
@@ -57,9 +54,7 @@ pub fn test() -> Result<()> {
     build()?;
     let user = place::root().join("target/package-user");
     let installed = user.join("node_modules/quorumscope");
-    if user.exists() {
-        fs::remove_dir_all(&user)?;
-    }
+    place::empty(&user)?;
     fs::create_dir_all(&installed)?;
     copy_files(&folder(), &installed)?;
     copy_files(&sources().join("test"), &user)?;

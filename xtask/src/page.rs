@@ -1,17 +1,14 @@
-//! Builds the page into `dist/` and serves it.
+//! Builds the page into `dist/`.
 //!
-//! One wasm module serves the page and its worker; `size.rs` splits it in two. Another module reads and writes trace
-//! files, a third is `story.html`, and a fourth `map.html`. The build assembles the page in a staging folder, so an
-//! interrupted build leaves the old page.
+//! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `story.html`,
+//! a fourth `map.html`, and a fifth runs the figures. The build assembles the page in a staging folder, so an
+//! interrupted build leaves the old page. Read next: `run.rs`, which serves the laboratory before the rest is built.
 
-use crate::{element, place, site, size, tools};
-use anyhow::{Context as _, Result, bail};
-use std::ffi::OsString;
+use crate::{element, place, size, tools};
+use anyhow::{Context as _, Result};
 use std::fs;
-use std::io;
-use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
 /// The page's own module.
 const PAGE: &str = "quorumscope_web";
@@ -37,51 +34,79 @@ pub enum Build {
     Release,
 }
 
-/// Compiles the page and the engines in one call, so that they share all libraries. Returns their folder.
+/// Compiles all modules. Returns their folder.
 pub fn compile(build: Build) -> Result<PathBuf> {
+    compile_only(build, &["--bins"])
+}
+
+/// Always names all three packages. Their libraries then have the same features in each call, and are compiled once.
+fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     let (profile, folder) = match build {
         Build::Dev => ("dev", "debug"),
         Build::Release => ("wasm-page", "wasm-page"),
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    place::run(command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure", "-p", "quorumscope-map"]))?;
+    command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure", "-p", "quorumscope-map"]);
+    place::run(command.args(targets))?;
     Ok(place::target().join(wasm).join(folder))
 }
 
-/// Builds the page into `dist/`.
+/// Builds the whole page into `dist/`.
 pub fn build(build: Build) -> Result<()> {
     let modules = compile(build)?;
-    let staging = place::root().join("target/page.new");
-    if staging.exists() {
-        fs::remove_dir_all(&staging)?;
+    let staging = stage_laboratory(&modules, build)?;
+    copy_static(&staging, is_page)?;
+    for name in [TRACES, STORY, MAP] {
+        bind(&modules.join(name).with_extension("wasm"), name, build, &staging)?;
     }
-    fs::create_dir_all(&staging)?;
-    let web = place::root().join("web");
-    copy(&web.join("static"), &staging)?;
-    let index = web.join("index.html");
-    fs::copy(&index, staging.join("index.html")).with_context(|| format!("cannot read {}", index.display()))?;
-    bind(&modules.join(TRACES).with_extension("wasm"), TRACES, build, &staging)?;
-    bind(&modules.join(STORY).with_extension("wasm"), STORY, build, &staging)?;
-    bind(&modules.join(MAP).with_extension("wasm"), MAP, build, &staging)?;
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
         fs::copy(place::root().join("tests/samples").join(name), staging.join("example").join(name))?;
     }
-    let module = modules.join("quorumscope-web.wasm");
     if build == Build::Release && has_node() {
-        let (page, figure) = place::join(|| size::split("page", &module, PAGE, &staging), || element::build(&staging));
-        page.and(figure)?;
-        fs::rename(staging.join(format!("{PAGE}.first.wasm")), staging.join(format!("{PAGE}_bg.wasm")))?;
+        element::build(&staging)?;
         size::compress(&staging)?;
     } else {
-        eprintln!(
-            "note: with --dev or without Node 20 and npm, the page is not split or compressed and has no figures"
-        );
-        bind(&module, PAGE, build, &staging)?;
+        eprintln!("note: with --dev or without Node 20 and npm, the page is not compressed and has no figures");
     }
     put_in_place(&staging)?;
     eprintln!("the page is in {}", place::dist().display());
+    Ok(())
+}
+
+/// Replaces `dist/` with the laboratory alone, uncompressed. This needs no Node.
+pub fn build_laboratory() -> Result<()> {
+    let modules = compile_only(Build::Release, &["--bin", "quorumscope-web"])?;
+    put_in_place(&stage_laboratory(&modules, Build::Release)?)
+}
+
+/// Writes the laboratory into an empty staging folder, and returns the folder.
+fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
+    let (web, staging) = (place::root().join("web"), place::root().join("target/page.new"));
+    place::empty(&staging)?;
+    copy_static(&staging, |file| !is_page(file))?;
+    let mut index = fs::read_to_string(web.join("index.html"))?;
+    for picture in ["wide.svg", "phone.svg"] {
+        index = index.replace(&format!("{{{picture}}}"), &fs::read_to_string(web.join("still").join(picture))?);
+    }
+    fs::write(staging.join("index.html"), index)?;
+    bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging)?;
+    Ok(staging)
+}
+
+/// The pages in `web/static` need other modules than the laboratory's.
+fn is_page(file: &Path) -> bool {
+    file.extension().is_some_and(|end| end == "html")
+}
+
+fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
+    for entry in fs::read_dir(place::root().join("web/static"))? {
+        let entry = entry?;
+        if is_wanted(&entry.path()) {
+            fs::copy(entry.path(), to.join(entry.file_name()))?;
+        }
+    }
     Ok(())
 }
 
@@ -91,96 +116,25 @@ pub fn has_node() -> bool {
     tools::has("npm") && place::output(Command::new("node").args(["--eval", check])).is_ok()
 }
 
-/// Writes a whole module and its glue into a folder.
+/// Writes a module and its glue into a folder.
 fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
     let dev = build == Build::Dev;
-    let mut bindgen = tools::bindgen(module, name);
-    let mut output = bindgen.web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate_output()?;
-    for section in ["linking", "reloc.CODE", "reloc.DATA"] {
-        output.wasm_mut().customs.remove_raw(section);
-    }
-    output.emit(folder)
-}
-
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    if !from.exists() {
-        return Ok(()); // a page without static files is a page still
-    }
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            copy(&entry.path(), &to.join(entry.file_name()))?;
-        } else {
-            fs::copy(entry.path(), to.join(entry.file_name()))?;
-        }
-    }
-    Ok(())
+    tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(folder)
 }
 
 fn put_in_place(staging: &Path) -> Result<()> {
     let (dist, old) = (place::dist(), staging.with_extension("old"));
-    if old.exists() {
-        fs::remove_dir_all(&old)?;
-    }
+    place::empty(&old)?;
     if dist.exists() {
-        fs::rename(&dist, &old)?;
+        fs::rename(&dist, old.join("dist"))?;
     }
     fs::rename(staging, &dist).context("cannot move the page to dist/")?;
-    if old.exists() {
-        fs::remove_dir_all(&old)?;
-    }
-    Ok(())
+    Ok(fs::remove_dir_all(&old)?)
 }
 
-/// Builds the page and the binary that serves it.
-pub fn build_with_server() -> Result<()> {
-    // The page's build ends with minutes on one core; the server is built beside it.
+/// Runs a build of the page, and builds the binary `quorumscope` beside it. An optimised wasm build uses one core.
+pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
     let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
-    let (page, server) = place::join(|| build(Build::Release), server);
+    let (page, server) = place::join(page, server);
     page.and(server)
-}
-
-/// Builds the page and serves it; `arguments` go to `quorumscope serve`.
-pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
-    if let Some(taken) = taken(arguments) {
-        eprintln!("error: {taken} is in use: stop what listens there, or choose another with --listen 127.0.0.1:0");
-        return Ok(ExitCode::from(3));
-    }
-    build_with_server()?;
-    match site::build() {
-        Ok(()) => eprintln!("the documentation is at /docs/ of the address below"),
-        Err(error) => eprintln!("note: serving the page without /docs/: {error:#}"),
-    }
-    let fixed = ["run", "--locked", "-p", "quorumscope", "--", "serve", "--page"];
-    let mut command = place::cargo(&fixed);
-    command.arg(place::dist()).args(arguments);
-    #[cfg(unix)]
-    {
-        // Replacing this process hands signals and the exit code over unchanged.
-        use std::os::unix::process::CommandExt as _;
-        bail!("cannot start cargo: {}", command.exec());
-    }
-    #[cfg(not(unix))]
-    {
-        let code = command.status()?.code().and_then(|code| u8::try_from(code).ok());
-        Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
-    }
-}
-
-/// The address that `serve` will bind, if it is already in use. This check saves minutes of building. `serve` itself
-/// reports all other errors in the arguments.
-fn taken(arguments: &[OsString]) -> Option<SocketAddr> {
-    let mut words = arguments.iter().filter_map(|word| word.to_str());
-    let mut wanted = "127.0.0.1:8080";
-    while let Some(word) = words.next() {
-        wanted = match word.split_once('=') {
-            Some(("--listen", address)) => address,
-            None if word == "--listen" => words.next()?,
-            Some(_) | None => wanted,
-        };
-    }
-    let address: SocketAddr = wanted.parse().ok()?;
-    let refused = TcpListener::bind(address).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
-    refused.then_some(address)
 }

@@ -5,6 +5,7 @@
 
 use anyhow::{Context as _, Result, bail};
 use std::env;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -26,6 +27,14 @@ pub fn binary() -> PathBuf {
 /// The finished page.
 pub fn dist() -> PathBuf {
     root().join("dist")
+}
+
+/// Creates a folder, or empties it.
+pub fn empty(folder: &Path) -> Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }
 
 /// The cargo that started this program, run at the root with the locked versions.

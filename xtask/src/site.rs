@@ -14,6 +14,12 @@ pub fn build() -> Result<()> {
     place::run(node().arg("docs/site/build.js"))
 }
 
+/// Builds the page, the binary and the site.
+pub fn build_with_page() -> Result<()> {
+    page::with_server(|| page::build(page::Build::Release))?;
+    build()
+}
+
 /// Builds the site, checks its pages, and runs its examples. The caller has also built the package.
 pub fn test() -> Result<()> {
     build()?;

@@ -1,4 +1,4 @@
-//! Splits and compresses what a browser downloads, and checks the budgets.
+//! Splits the figure's engine, compresses what a browser downloads, and checks the budgets.
 //!
 //! The scripts in `xtask/split` do the work. Read next: `docs/decisions/download-size.md`.
 
@@ -12,9 +12,8 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// Each download and its limit in bytes of brotli.
-const BUDGETS: [(&str, u64, Files); 8] = [
-    ("the page's first view", 400_000, opens_the_page),
-    ("the rest of the page", 580_000, |name| name == "quorumscope_web.rest.wasm"),
+const BUDGETS: [(&str, u64, Files); 7] = [
+    ("the page", 1_000_000, opens_the_page),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
     ("the map", 450_000, |name| name.starts_with("map")),
@@ -25,7 +24,7 @@ const BUDGETS: [(&str, u64, Files); 8] = [
 
 /// A new file counts here unless it belongs to something else.
 fn opens_the_page(name: &str) -> bool {
-    let others = ["quorumscope_web.rest.", crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
+    let others = [crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
     !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name)
 }
 
@@ -45,12 +44,12 @@ fn script(name: &str) -> Command {
 
 /// Writes `name.js`, the whole `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into a folder.
 ///
-/// The first part holds what `xtask/split/visit-{visit}.mjs` runs.
-pub fn split(visit: &str, module: &Path, name: &str, folder: &Path) -> Result<()> {
+/// The first part holds what `xtask/split/visit-figure.mjs` runs.
+pub fn split(module: &Path, name: &str, folder: &Path) -> Result<()> {
     tools::npm()?;
     let mut bindgen = tools::bindgen(module, name);
     bindgen.web(true)?.omit_default_module_path(true).remove_name_section(false).generate(folder)?;
-    place::run(script("main.mjs").arg(visit).arg(module).arg(folder.join(name)))
+    place::run(script("main.mjs").arg(module).arg(folder.join(name)))
 }
 
 /// Writes `.br` and `.gz` files beside the texts and modules below a folder.
@@ -95,7 +94,7 @@ mod tests {
     #[test]
     fn a_new_file_counts_towards_the_budget() {
         for (module, new, budget) in
-            [("quorumscope_web_bg.wasm", "font.woff2", 400_000), ("quorum-scope.wasm", "quorum-scope.css", 250_000)]
+            [("quorumscope_web_bg.wasm", "font.woff2", 1_000_000), ("quorum-scope.wasm", "quorum-scope.css", 250_000)]
         {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());

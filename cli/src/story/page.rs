@@ -7,8 +7,9 @@ use quorumscope_relay::{Published, Relay, Settings};
 use tokio::sync::watch;
 
 use crate::failure::Failure;
+use crate::page::{self, GET_A_PAGE};
 use crate::report;
-use crate::serve::{BUILT_PAGE, listen, reachable};
+use crate::serve::{listen, reachable};
 
 const PAGE: &str = "story.html";
 
@@ -21,25 +22,25 @@ pub struct Page {
     /// Address of the page; port 0 picks a free port. Everybody who reaches it can read the story
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "page")]
     listen: SocketAddr,
-    /// Folder of the built page, where `cargo xtask page` builds it
-    #[arg(long, value_name = "DIR", default_value = BUILT_PAGE, requires = "page")]
-    page_dir: PathBuf,
+    /// Folder of the built page [default: the page inside the binary, or else dist]
+    #[arg(long, value_name = "DIR", requires = "page")]
+    page_dir: Option<PathBuf>,
 }
 
 impl Page {
     /// Whether the page is asked for. It is an error if it is, and has not been built.
     pub fn is_wanted(&self) -> Result<bool, Failure> {
-        if self.page && !self.page_dir.join(PAGE).is_file() {
-            let folder = self.page_dir.display();
-            let fix = "build it with `cargo xtask page`, or name its folder with --page-dir DIR";
-            return Err(Failure::input(format!("there is no {PAGE} in {folder}: {fix}")));
+        if self.page && page::choose(self.page_dir.as_deref()).text(PAGE).is_none() {
+            let place = self.page_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
+            let fix = format!("{GET_A_PAGE}, or name a folder with --page-dir DIR");
+            return Err(Failure::input(format!("there is no {PAGE} in {place}: {fix}")));
         }
         Ok(self.page)
     }
 
     /// Prints the address, and serves in the background until the event loop ends.
     pub async fn serve(&self, story: watch::Receiver<Published>) -> Result<(), Failure> {
-        let page = Some(self.page_dir.clone());
+        let page = Some(page::choose(self.page_dir.as_deref()));
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
         let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_story(story);
         report::print(&format!("page  http://{}/{PAGE}#story.json\nStop with Ctrl-C.\n", reachable(relay.address())))?;

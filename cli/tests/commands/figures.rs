@@ -64,3 +64,13 @@ fn the_documented_commands_draw_the_documented_figures() {
     }
     assert_eq!(compared, 2);
 }
+
+#[test]
+fn the_still_pictures_of_the_page_are_current() {
+    let still = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web/still");
+    for (file, size) in [("wide.svg", "--width 848 --height 500"), ("phone.svg", "--width 390 --height 400")] {
+        let arguments = format!("leader-election --at 0ms {size}");
+        let is_current = figure(&arguments) == fs::read_to_string(still.join(file)).expect(file);
+        assert!(is_current, "{file} is stale; run in web/still/: quorumscope figure {arguments} --out {file}");
+    }
+}

@@ -10,6 +10,7 @@ use serde_json::Value;
 mod clients;
 mod cluster;
 mod figures;
+mod install;
 mod sought;
 mod stories;
 mod traces;

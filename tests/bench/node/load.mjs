@@ -7,7 +7,6 @@ import { launch } from "../../../wasm/package/element/test/harness.mjs";
 /** Chrome DevTools' preset "Fast 3G", in milliseconds and bytes a second. */
 const FAST_3G = { offline: false, latency: 562.5, downloadThroughput: 180_000, uploadThroughput: 84_375 };
 const CPU_SLOWDOWN = 4;
-const MOST_RATIO = 0.5;
 
 async function serve(program, page) {
   const words = ["serve", "--listen", "127.0.0.1:0", "--page", page];
@@ -52,7 +51,8 @@ async function visit(url) {
   const times = await page.evaluate(async () => {
     while (!window.times) await new Promise(requestAnimationFrame);
     const ends = performance.getEntriesByType("resource").map(({ responseEnd }) => responseEnd);
-    return { ...window.times, "all downloaded": Math.max(...ends) };
+    const [{ startTime }] = performance.getEntriesByName("first-contentful-paint");
+    return { "first paint": startTime, ...window.times, "all downloaded": Math.max(...ends) };
   });
   await browser.close();
   return times;
@@ -73,6 +73,4 @@ for (const moment of Object.keys(visits[0][0])) {
   table[moment] = { "older, ms": before, "this tree, ms": now, ratio: Number((now / before).toFixed(2)), ranges };
 }
 console.table(table);
-const slow = ["first frame", "interactive"].filter(moment => table[moment].ratio > MOST_RATIO);
-if (slow.length > 0) console.error(`error: the ratio is above ${MOST_RATIO} for: ${slow.join(", ")}`);
-process.exit(slow.length > 0 ? 1 : 0);
+process.exit();

@@ -46,7 +46,7 @@ impl Trace {
     pub async fn read(file: String, text: &str) -> Result<Self, String> {
         let bytes = read(text).await.map_err(|error| match error.as_string() {
             Some(problem) => format!("{file}, {problem}."),
-            None => notice::NO_TRACES.into(),
+            None => not_loaded(&error).into(),
         })?;
         let (scenario, records) =
             postcard::from_bytes(&Uint8Array::from(bytes).to_vec()).map_err(|error| format!("{file}: {error}."))?;
@@ -66,8 +66,13 @@ impl Trace {
 /// The module cannot be fetched.
 pub async fn text(run: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
     let bytes = postcard::to_allocvec(records).map_err(|error| error.to_string())?;
-    let text = write(&run.protocol, &run.name, scenario, &bytes).await.map_err(|_| notice::NO_TRACES)?;
+    let text = write(&run.protocol, &run.name, scenario, &bytes).await.map_err(|error| not_loaded(&error))?;
     text.as_string().ok_or_else(|| notice::NO_TRACES.into())
+}
+
+/// The notice for a module that did not load. `traces.js` throws the server's status if it got one.
+fn not_loaded(error: &JsValue) -> &'static str {
+    if error.as_f64() == Some(503.0) { notice::TRACES_NOT_BUILT } else { notice::NO_TRACES }
 }
 
 /// What the file of a run is called.

@@ -110,6 +110,9 @@ pub mod notice {
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
+    /// `./run` has not built that module yet.
+    pub const TRACES_NOT_BUILT: &str =
+        "The part of the page that reads and writes traces is not built yet. Try again in a few minutes.";
     /// The browser refuses.
     pub const NOT_SAVED: &str = "The browser did not let the page save a file.";
 

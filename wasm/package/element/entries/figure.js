@@ -1,8 +1,8 @@
 // quorum-scope.figure.js: the player. It fetches the engine from its own folder.
 
 import init from "engine";
-import { buildOf, compile, link } from "../../../../web/static/rest.js";
 import { download, opener } from "../engine.js";
+import { buildOf, compile, link } from "../rest.js";
 
 const load = async (name) => compile(await download(new URL(name, import.meta.url)));
 

@@ -1,4 +1,4 @@
-// The browser tests of the element, story.html and map.html, in one process so that they share a browser: `./test element`.
+// The browser tests of the element, the story, the map and the still picture, in one process so that they share a browser: `./test element`.
 
 import "./playing.mjs";
 import "./hosts.mjs";
@@ -7,3 +7,4 @@ import "./sharing.mjs";
 import "./frameworks.mjs";
 import "./story.mjs";
 import "./map.mjs";
+import "./still.mjs";

@@ -1,0 +1,100 @@
+//! Lets `ServeDir` serve files that are inside the program.
+//!
+//! Content types, compression, ranges and revalidation are then the same as for a folder.
+
+use std::borrow::Cow;
+use std::future::{Ready, ready};
+use std::io::{self, Cursor, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::SystemTime;
+
+use tokio::io::{AsyncRead, AsyncSeek, ReadBuf};
+use tower_http::services::fs;
+
+/// The bytes of a file, and the time of its last change.
+pub type Content = (Cow<'static, [u8]>, SystemTime);
+
+/// Finds a file by its relative path, such as `docs/index.html`.
+#[derive(Clone, Copy, Debug)]
+pub struct BuiltIn(pub fn(&str) -> Option<Content>);
+
+/// An open file.
+pub struct File {
+    bytes: Cursor<Cow<'static, [u8]>>,
+    metadata: Metadata,
+}
+
+/// The metadata of a file or a folder.
+#[derive(Clone, Copy)]
+pub struct Metadata {
+    is_dir: bool,
+    len: u64,
+    modified: SystemTime,
+}
+
+impl BuiltIn {
+    fn file(self, path: &Path) -> io::Result<File> {
+        let name = path.strip_prefix(".").unwrap_or(path).to_str();
+        let (bytes, modified) = name.and_then(self.0).ok_or(io::ErrorKind::NotFound)?;
+        let metadata = Metadata { is_dir: false, len: bytes.len() as u64, modified };
+        Ok(File { bytes: Cursor::new(bytes), metadata })
+    }
+}
+
+impl fs::Backend for BuiltIn {
+    type File = File;
+    type Metadata = Metadata;
+    type OpenFuture = Ready<io::Result<File>>;
+    type MetadataFuture = Ready<io::Result<Metadata>>;
+
+    fn open(&self, path: PathBuf) -> Self::OpenFuture {
+        ready(self.file(&path))
+    }
+
+    /// A folder exists if it has an index.
+    fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
+        let folder = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
+        ready(self.file(&path).map(|file| file.metadata).or_else(folder))
+    }
+}
+
+impl fs::File for File {
+    type Metadata = Metadata;
+    type MetadataFuture<'a> = Ready<io::Result<Metadata>>;
+
+    fn metadata(&self) -> Self::MetadataFuture<'_> {
+        ready(Ok(self.metadata))
+    }
+}
+
+impl fs::Metadata for Metadata {
+    fn is_dir(&self) -> bool {
+        self.is_dir
+    }
+
+    fn modified(&self) -> io::Result<SystemTime> {
+        Ok(self.modified)
+    }
+
+    fn len(&self) -> u64 {
+        self.len
+    }
+}
+
+impl AsyncRead for File {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.bytes).poll_read(context, out)
+    }
+}
+
+impl AsyncSeek for File {
+    fn start_seek(mut self: Pin<&mut Self>, position: SeekFrom) -> io::Result<()> {
+        Pin::new(&mut self.bytes).start_seek(position)
+    }
+
+    fn poll_complete(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<u64>> {
+        Pin::new(&mut self.bytes).poll_complete(context)
+    }
+}

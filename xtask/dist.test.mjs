@@ -1,0 +1,65 @@
+// node xtask/dist.test.mjs EXECUTABLE (`cargo xtask dist` calls this)
+// Copies the executable alone into an empty folder, and opens its pages in Chromium.
+import assert from "node:assert/strict";
+import { copyFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { startServer } from "../docs/site/test/server.js";
+import { ROOT, launch, newTab } from "../wasm/package/element/test/harness.mjs";
+
+const folder = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
+process.on("exit", () => rmSync(folder, { recursive: true }));
+copyFileSync(process.argv[2], join(folder, "quorumscope"));
+const browser = await launch();
+after(() => browser.close());
+
+const SERVE = ["serve", "--listen", "127.0.0.1:0"];
+const OPEN = ["open", join(ROOT, "tests/samples/etcd-server-e1.log"), "--page"];
+
+/** Runs the executable with these arguments, and a check in a tab. The console must stay empty. */
+function served(name, words, check) {
+  test(name, async (context) => {
+    const server = await startServer("./quorumscope", words, { cwd: folder });
+    context.after(server.close);
+    const tab = await newTab(browser, { baseURL: server.url, viewport: { width: 1440, height: 900 } });
+    await check(tab);
+    assert.deepEqual(tab.messages, []);
+    assert.deepEqual(readdirSync(folder), ["quorumscope"]);
+    await tab.close();
+  });
+}
+
+served("the laboratory comes compressed and under its policy, and elects a leader", SERVE, async (tab) => {
+  const headers = await (await tab.goto("/")).allHeaders();
+  assert.equal(headers["content-encoding"], "br");
+  assert.match(headers["content-security-policy"], /script-src [^;]*'sha256-/);
+  await tab.getByTestId("node-n1").waitFor();
+  await tab.keyboard.press("End");
+  await tab.locator('[data-node][data-role="leader"]').first().waitFor();
+});
+
+served("the story shows its example", SERVE, async (tab) => {
+  await tab.goto("/story.html");
+  await tab.getByTestId("example").click();
+  await tab.getByTestId("lanes").waitFor();
+});
+
+served("the map draws a federation", SERVE, async (tab) => {
+  await tab.goto("/map.html");
+  await tab.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
+});
+
+served("the documentation runs a figure and finds a page", SERVE, async (tab) => {
+  await tab.goto("/docs");
+  await tab.getByRole("heading", { level: 1 }).waitFor();
+  await tab.goto("/docs/lessons/snapshot.html");
+  await tab.$eval("quorum-scope", ({ ready }) => ready.then(() => {}));
+  await tab.getByRole("combobox").first().fill("quorum");
+  await tab.getByRole("option").first().waitFor();
+});
+
+served("`open --page` shows the story of a log", OPEN, async (tab) => {
+  await tab.goto("/story.html#story.json");
+  await tab.getByTestId("lanes").waitFor();
+});
