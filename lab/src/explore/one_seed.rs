@@ -16,9 +16,9 @@ use crate::view::Violation;
 /// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Properties that were broken, in the order in which they were seen.
+    /// The violations, in the order found.
     pub violations: Vec<Violation>,
-    /// Whether the search for an order of the clients' operations ended without an answer.
+    /// Whether the linearizability search ran out of budget.
     pub undecided: bool,
     /// How many events happened.
     pub events: u64,
@@ -28,18 +28,18 @@ pub struct Outcome {
     pub committed: u64,
     /// The digest of the run.
     pub digest: Digest,
-    /// What the run exercised.
+    /// The run's coverage.
     pub coverage: Coverage,
     /// The faults still active at the liveness deadline; `None` if liveness was not checked.
     pub in_calm: Option<ActiveFaults>,
 }
 
-/// What went wrong first.
+/// The first violation of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// Which property.
     pub property: String,
-    /// When.
+    /// The time of the violation.
     pub at: Time,
 }
 
@@ -77,7 +77,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     {
         run.run_until(calm.deadline());
         in_calm = Some(run.simulation().active_faults());
-        // Leadership may be on its way from one node to the next at that very instant.
+        // A leadership transfer may be in progress at the deadline.
         let goes_on = !run.finished();
         if let Some(hand_over) = calm.hand_over {
             let handed_over = calm.deadline() + hand_over;
@@ -99,7 +99,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         Verdict::Undecided => undecided = true,
     }
     let mut violations = simulation.violations().to_vec();
-    // A step that a broken node makes impossible is no finding of its own.
+    // After a violation, a step that cannot be carried out is not a separate finding.
     if let Some(error) = run.error().filter(|_| violations.is_empty()) {
         at_the_end.push(Violation { at: now, node: None, property: UNPLAYABLE.into(), detail: error.to_string() });
     }
@@ -124,6 +124,7 @@ mod tests {
     use super::*;
     use crate::protocols::ProtocolName;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+    use crate::sweep;
     use quorumscope_core::protocols::raft::Rule;
 
     fn outcome(profile: Profile, seed: u64, off: &[Rule]) -> Outcome {
@@ -141,14 +142,14 @@ mod tests {
             for profile in [Profile::None, Profile::Light, Profile::Heavy] {
                 let run = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
-                for seed in 0..20 {
+                for seed in sweep::seeds(0..20) {
                     let outcome = of(protocol, nodes, profile, seed, &[]);
                     assert!(!outcome.failed() && !outcome.undecided, "{run} seed {seed}: {:?}", outcome.violations);
                     coverage.add(&outcome.coverage);
                 }
                 for name in profile.must_cover(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0), "{run}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run}: {name}");
                 }
             }
         }
@@ -158,7 +159,7 @@ mod tests {
     fn reads_that_all_overlap_are_decided_with_every_seed() {
         let text = include_str!("../../../tests/scenarios/overlapping-reads.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
-        for seed in 0..40 {
+        for seed in sweep::seeds(0..40) {
             let outcome = explore(&Scenario { seed, ..scenario.clone() }).expect("it can run");
             assert!(!outcome.failed() && !outcome.undecided, "seed {seed}: {:?}", outcome.violations);
         }
