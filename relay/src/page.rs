@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use axum::Router;
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, REFRESH, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
@@ -23,7 +23,7 @@ use crate::built_in::BuiltIn;
 /// `./run` keeps this file in the folder until it has built all parts of the page.
 const UNFINISHED: &str = "unfinished.html";
 
-/// A browser asks for an unfinished part again after this many seconds.
+/// A client may ask for an unfinished part again after this many seconds.
 const RETRY_SECONDS: &str = "3";
 
 /// The source of the page's files.
@@ -72,8 +72,7 @@ fn inline_scripts(index: &str) -> impl Iterator<Item = &str> {
 /// Answers a request for a file that the folder does not have.
 async fn missing(unfinished: PathBuf) -> Response {
     let Ok(html) = tokio::fs::read(unfinished).await else { return StatusCode::NOT_FOUND.into_response() };
-    let again = [(RETRY_AFTER, RETRY_SECONDS), (REFRESH, RETRY_SECONDS)];
-    (StatusCode::SERVICE_UNAVAILABLE, again, Html(html)).into_response()
+    (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, RETRY_SECONDS)], Html(html)).into_response()
 }
 
 /// Serves the page at `/`. Without a page, the answer says so.
@@ -170,7 +169,7 @@ mod tests {
         for path in ["/map.html", "/docs/"] {
             let (status, headers, body) = ask(&page, path, html).await;
             assert_eq!((status, &body[..]), (503, &b"building"[..]));
-            assert!(headers.contains_key(RETRY_AFTER) && headers.contains_key(REFRESH));
+            assert!(headers.contains_key(RETRY_AFTER));
         }
         fs::remove_file(folder.path().join(UNFINISHED)).unwrap();
         assert_eq!(ask(&page, "/map.html", html).await.0, 404);
