@@ -1,4 +1,4 @@
-// Starts story.html. The page itself is web/src/bin/quorumscope_story.
+// Starts story.html. The page itself is web/story.
 import init, { start } from "./quorumscope_story.js";
 import { connect } from "./story-browser.js";
 

@@ -137,6 +137,7 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-figure",
         "quorumscope-wasm",
         "quorumscope-web",
+        "quorumscope-story-page",
         "quorumscope-map",
     ];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 12] = [
+const ARROWS: [(&str, &[&str]); 13] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-story", &["quorumscope-core", "quorumscope-lab"]),
@@ -19,7 +19,8 @@ const ARROWS: [(&str, &[&str]); 12] = [
     ("quorumscope-map", &["quorumscope-core", "quorumscope-federation"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
-    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story"]),
+    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
+    ("quorumscope-story-page", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story"]),
     ("quorumscope-relay", &["quorumscope-core"]),
     ("quorumscope-node", &["quorumscope-core", "quorumscope-federation"]),
     (

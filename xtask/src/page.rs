@@ -39,7 +39,7 @@ pub fn compile(build: Build) -> Result<PathBuf> {
     compile_only(build, &["--bins"])
 }
 
-/// Always names all three packages. Their libraries then have the same features in each call, and are compiled once.
+/// Always names all packages. Their libraries then have the same features in each call, and are compiled once.
 fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     let (profile, folder) = match build {
         Build::Dev => ("dev", "debug"),
@@ -47,7 +47,9 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    command.args(["-p", "quorumscope-web", "-p", "quorumscope-figure", "-p", "quorumscope-map"]);
+    for package in ["quorumscope-web", "quorumscope-story-page", "quorumscope-figure", "quorumscope-map"] {
+        command.args(["-p", package]);
+    }
     place::run(command.args(targets))?;
     Ok(place::target().join(wasm).join(folder))
 }

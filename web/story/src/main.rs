@@ -4,7 +4,7 @@
 //! the state, `scene` for the geometry, and `parts` for the markup.
 
 mod app;
-#[path = "../../parts/icons.rs"]
+#[path = "../../src/parts/icons.rs"]
 #[allow(dead_code, reason = "the laboratory uses the other icons")]
 mod icons;
 mod index;
