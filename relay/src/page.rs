@@ -6,12 +6,12 @@
 use std::path::PathBuf;
 
 use axum::Router;
+use axum::handler::HandlerWithoutStateExt as _;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
-use axum::routing::get;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sha2::{Digest as _, Sha256};
@@ -80,7 +80,7 @@ pub(crate) fn page(page: Option<&Page>) -> Router {
     let router = match page {
         Some(Page::Folder(folder)) => {
             let unfinished = folder.join(UNFINISHED);
-            let files = ServeDir::new(folder).fallback(get(move || missing(unfinished)));
+            let files = ServeDir::new(folder).fallback((move || missing(unfinished)).into_service());
             Router::new().fallback_service(files.precompressed_br().precompressed_gzip())
         }
         Some(Page::BuiltIn(files)) => {
