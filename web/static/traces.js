@@ -1,8 +1,13 @@
 // Trace files are read and written by a module of their own, which is fetched when it is first needed.
 // After a failed fetch or a lack of memory it is fetched from a new address, because some browsers cache the failure.
 let module, tries = 0;
+/** Fails with the server's status if there is one. `./run` answers 503 until it has built the module. */
+const explain = async error => {
+  const answer = await fetch(new URL("quorumscope_traces.js", import.meta.url), { method: "HEAD" });
+  throw answer.ok ? error : answer.status;
+};
 const load = async () => {
-  const found = await import(`./quorumscope_traces.js?${tries++}`);
+  const found = await import(`./quorumscope_traces.js?${tries++}`).catch(explain);
   await found.default();
   return found;
 };

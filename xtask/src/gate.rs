@@ -148,6 +148,7 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-figure",
         "quorumscope-wasm",
         "quorumscope-web",
+        "quorumscope-story-page",
         "quorumscope-federation-lab",
     ];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
@@ -190,7 +191,8 @@ fn site_works() -> Result<()> {
 
 /// Builds the page and the package for a step that runs alone.
 fn build_missing() -> Result<()> {
-    if !place::dist().join("index.html").exists() {
+    // An interrupted `./run` leaves the laboratory without the other pages.
+    if !place::dist().join("story.html").exists() {
         page::build(page::Build::Release)?;
     }
     if !package::folder().join("package.json").exists() {
@@ -212,6 +214,8 @@ fn wasm_pack(needed: &str, place_to_run: &[&str], test: &str) -> Result<()> {
         bail!("`{needed}` is not in PATH; ./test says how to install it");
     }
     let mut command: Command = tools::command("wasm-pack")?;
+    // The runner allows 20 s for all tests, and other builds run beside them.
+    command.env("WASM_BINDGEN_TEST_TIMEOUT", "300");
     place::run(command.args(["test", "--mode", "no-install"]).args(place_to_run).args([
         "wasm",
         "--locked",

@@ -36,8 +36,8 @@ function quorumscope(line) {
 }
 
 function programExists(line) {
-  const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p quorumscope-(\w+)/)?.[1];
-  if (tested) return existsSync(join(root, tested));
+  const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p (quorumscope-[\w-]+)/)?.[1];
+  if (tested) return read("Cargo.lock").includes(`name = "${tested}"`);
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
