@@ -1,13 +1,6 @@
-//! How many events a second does the simulator make natively?
+//! Measures the simulator's events a second, natively.
 //!
 //! `cargo run --release -p quorumscope-bench --bin speed`
-
-#![expect(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    clippy::disallowed_macros,
-    reason = "a measurement takes real time and prints it"
-)]
 
 use std::time::Instant;
 
