@@ -23,7 +23,7 @@ impl Cluster {
     /// Asserts that these nodes are the voters of this epoch, have begun it, and have the same state.
     #[track_caller]
     fn assert_are_in(&self, epoch: u64, nodes: &[u32]) {
-        assert_eq!((self.voters(), self.is_in(epoch), self.has_one_state()), (ids(nodes), true, true));
+        assert_eq!((self.voters(), self.is_in(epoch), self.is_level()), (ids(nodes), true, true));
     }
 
     fn began_without_state(&self, node: u32) -> usize {

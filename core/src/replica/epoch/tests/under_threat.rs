@@ -281,7 +281,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
         cluster.heal();
         cluster.await_newest_epoch(40_000);
         cluster.wait_for(40_000, Cluster::all_done);
-        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_one_state());
+        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.is_level());
         cluster.assert_kept(&kept);
         cluster.assert_terms_rise();
         changes += cluster.newest_epoch();

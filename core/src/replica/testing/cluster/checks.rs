@@ -42,6 +42,11 @@ impl<S: Subject> Cluster<S> {
         self.honest().map(|node| node.machine().digest()).collect::<BTreeSet<_>>().len() == 1
     }
 
+    /// Whether they have also applied the same number of entries. A request without a session changes no state.
+    pub(crate) fn is_level(&self) -> bool {
+        self.honest().map(|node| node.applied()).collect::<BTreeSet<_>>().len() == 1 && self.has_one_state()
+    }
+
     /// Runs for so many milliseconds. Asserts that the replicas then agree and have one state.
     #[track_caller]
     pub(crate) fn settle(&mut self, millis: u64) {
