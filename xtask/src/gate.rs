@@ -49,9 +49,11 @@ const SLOW: [(&str, &[&str]); 5] = [
         &[
             "adversary::tests::a_run_with_liars",
             "exhaust::tests::figure_8",
+            "exhaust::tests::with_all_rules_on",
             "exhaust::tests::worlds_that_keep_idle_messages",
             "explore::shrink::tests::a_shrunken_run_without_progress",
             "fold::",
+            "scenario::vocabulary::tests::no_run_raises_a_counter",
         ],
     ),
 ];
@@ -121,7 +123,9 @@ fn quick() -> Result<()> {
     let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
     ensure!(names.clone().any(|name| name == ONE_CLUSTER), "there is no test {ONE_CLUSTER}");
 
-    let mut tests = cargo_test(&["--", "--quiet", "--exact"]);
+    // Many tests of the node wait for timers.
+    let threads = 3 * std::thread::available_parallelism()?.get();
+    let mut tests = cargo_test(&["--", "--quiet", "--exact", "--test-threads", &threads.to_string()]);
     let mut left_out = String::from("left out: 19 of 20 seeds of each sweep, and the checks of their coverage");
     for (what, starts) in SLOW {
         let is_slow = |name: &&str| *name != ONE_CLUSTER && starts.iter().any(|start| name.starts_with(start));

@@ -38,7 +38,7 @@ fn a_figure_refuses_bad_input_in_one_line() {
         (&[file.as_str()][..], "bad.toml:2: "),
         (&["missing.toml"], "no such file"),
         (&["split-brian"], "\"split-brain\""),
-        (&["split-brain", "--at", "2"], "\"2s\""),
+        (&["split-brain", "--at", "2"], "as in 150ms"),
         (&["split-brain", "--at", "900s"], "ends at 600s"),
         (&["split-brain", "--from", "2s", "--to", "1s"], "later than the start"),
         (&["split-brain", "--panels", "lane"], "lanes"),

@@ -19,7 +19,7 @@ impl core::str::FromStr for Span {
 
 /// A text that does not name a span of whole microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is not a duration; write whole microseconds in us, ms, s, m, h or d, as \"150ms\" or \"1.5s\"")]
+#[error("\"{0}\" is not a duration; write a number and a unit (us, ms, s, m, h, d), as in 150ms; the finest is 1us")]
 pub struct NotASpan(pub String);
 
 /// A decimal such as `1.5`, times `scale`. Returns `None` unless the product is whole and fits.
