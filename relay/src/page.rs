@@ -46,7 +46,7 @@ impl Page {
     }
 }
 
-/// What the page may do. Scripts and wasm are its own: files from here, and the inline scripts that stand in its
+/// The page's permissions. Scripts and wasm are its own: files from here, and the inline scripts that stand in its
 /// `index.html` when the relay starts, named by their digests. Styles may be set on elements, which is how the scene
 /// is drawn.
 fn policy(index: &str) -> String {

@@ -1,7 +1,7 @@
 //! How is everything built and tested?
 //!
 //! `cargo xtask page` builds the page, `cargo xtask run` serves it with live
-//! nodes, `./test` is the gate. The same program also answers to the
+//! nodes, `./test` runs the tests. The same program also answers to the
 //! names `wasm-pack`, `wasm-bindgen` and `wasm-bindgen-test-runner`: they are
 //! libraries of this package, so that `Cargo.lock` pins them to the
 //! `wasm-bindgen` of the workspace and nothing has to be installed. Read next:

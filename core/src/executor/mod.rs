@@ -25,7 +25,7 @@ use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswe
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
 
-/// What a node passes to the program that runs it.
+/// An output of a node for the program that runs it.
 #[derive(Clone, Debug)]
 pub enum Output<P: Protocol> {
     /// A message for this peer. The store already holds what the message promises.

@@ -26,7 +26,7 @@ pub struct Pending<H> {
 /// One node's disk.
 #[derive(Clone, Debug)]
 pub struct Disk<H> {
-    /// What is durable; shared by forked worlds until it changes.
+    /// The durable content. Forked worlds share it until it changes.
     pub image: Arc<DiskImage<H>>,
     /// Writes to come, in the order of their tickets.
     pub pending: VecDeque<Pending<H>>,
@@ -46,7 +46,7 @@ pub struct Disk<H> {
     pub synced: Vec<H>,
 }
 
-/// What a completed sync made durable.
+/// The result of a completed sync.
 #[derive(Debug)]
 pub struct Completed {
     /// The last of its tickets.

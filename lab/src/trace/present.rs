@@ -25,7 +25,7 @@ pub struct Presentation {
     pub title: &'static str,
     /// Its name for one leader's period: term, view or ballot.
     pub era: &'static str,
-    /// Where a client sends a request.
+    /// The receiver of a client's request.
     pub requests_go: &'static str,
     /// Whether leaders change all the time, without any fault.
     pub rotates: bool,

@@ -1,4 +1,4 @@
-//! What a story holds: lanes, what happened on them, and the lines that prove it.
+//! The content of a story: lanes, their events, and the lines that prove them.
 //!
 //! Every reader produces a [`Story`]. The report, the JSON output and the page read nothing else. A value that the
 //! input does not tell is `None`; no reader guesses one.
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// A point on the story's [`Axis`].
 pub type At = i64;
 
-/// What some files tell about one cluster.
+/// The history of one cluster, as some files tell it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Story {
     /// The formats that were read, as people name them: `etcd log`, `Jepsen history`.
@@ -35,9 +35,9 @@ pub struct Story {
     pub values: Vec<Value>,
     /// The results of checks.
     pub checks: Vec<Check>,
-    /// What the input does not tell, one sentence each.
+    /// The facts that the input lacks, one sentence each.
     pub missing: Vec<String>,
-    /// What is wrong with the input, one sentence each.
+    /// The input's errors, one sentence each.
     pub problems: Vec<String>,
     /// The input lines that the story quotes.
     pub lines: Vec<Line>,
@@ -80,9 +80,9 @@ pub struct Line {
 pub struct Lane {
     /// A short name.
     pub name: String,
-    /// What the lane stands for.
+    /// The kind of lane.
     pub kind: LaneKind,
-    /// The member's id, where it differs from the name.
+    /// The member's id, if it differs from the name.
     pub id: Option<String>,
     /// The member's address.
     pub address: Option<String>,
@@ -90,7 +90,7 @@ pub struct Lane {
     pub clock: Option<Offset>,
 }
 
-/// What a lane stands for.
+/// The kind of a lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LaneKind {
@@ -136,9 +136,9 @@ pub struct Ending {
     pub cause: Cause,
     /// False if other causes fit the lines too.
     pub sure: bool,
-    /// What happened, in one to three sentences.
+    /// The explanation, in one to three sentences.
     pub explanation: String,
-    /// What to look at next.
+    /// The next thing to check.
     pub next: String,
     /// The lines that prove it.
     pub lines: Vec<LineId>,
@@ -203,11 +203,11 @@ pub struct Span {
     pub from: At,
     /// The end.
     pub until: At,
-    /// What it is.
+    /// The kind of span.
     pub kind: SpanKind,
     /// The term, for a role.
     pub term: Option<u64>,
-    /// What to call it: `write 3`, `sync took 3.1 s`. Empty for a role.
+    /// Its label: `write 3`, `sync took 3.1 s`. Empty for a role.
     pub text: String,
     /// The lines that show it.
     pub lines: Vec<LineId>,
@@ -246,7 +246,7 @@ pub struct Mark {
     pub lane: Option<LaneId>,
     /// When.
     pub at: At,
-    /// What it is.
+    /// The kind of mark.
     pub kind: MarkKind,
     /// One sentence.
     pub text: String,
@@ -287,7 +287,7 @@ pub struct Arrow {
     pub sent: At,
     /// When it arrived; `None` if the input does not tell.
     pub received: Option<At>,
-    /// What to call it: `vote`, `MsgApp`.
+    /// Its label: `vote`, `MsgApp`.
     pub text: String,
     /// The lines that show it.
     pub lines: Vec<LineId>,
@@ -313,9 +313,9 @@ pub struct Check {
     pub name: String,
     /// Whether it holds; `None` if the check ran out of its budget.
     pub holds: Option<bool>,
-    /// What was found, in one or two sentences.
+    /// The result, in one or two sentences.
     pub text: String,
-    /// Where it stops holding.
+    /// The point at which it stops holding.
     pub at: Option<At>,
     /// The lines that show the violation. The page outlines spans that quote one of them.
     pub lines: Vec<LineId>,

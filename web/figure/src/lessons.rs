@@ -11,17 +11,17 @@
 pub struct Page {
     /// When the page begins: a time, or an expectation that is settled then; empty for the end of the first timer.
     pub when: &'static str,
-    /// What is different in the run of this page: more lines for its scenario.
+    /// The lines that this page adds to its scenario.
     pub with: &'static str,
     /// The idea.
     pub text: &'static str,
-    /// What the learner is to predict.
+    /// The question for the learner.
     pub question: &'static str,
-    /// What may come, and the expectation that says whether it has.
+    /// The possible outcomes, each with the expectation that tests it.
     pub choices: &'static [(&'static str, &'static str)],
-    /// Why it comes so.
+    /// The reason for the outcome.
     pub why: &'static str,
-    /// Where that is written.
+    /// The source of that reason.
     pub source: &'static str,
 }
 

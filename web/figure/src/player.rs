@@ -57,7 +57,7 @@ impl Figure {
         Ok(Self { script, recording, lanes: Default::default(), replay: None, filming: None })
     }
 
-    /// What it plays, with the commands so far.
+    /// The script that it plays, with the commands so far.
     #[must_use]
     pub fn script(&self) -> &Script {
         &self.script

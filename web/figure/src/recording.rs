@@ -25,7 +25,7 @@ pub struct Event {
     pub text: String,
 }
 
-/// What an [`Event`] reports.
+/// The kind of an [`Event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// A node began to lead this term.

@@ -22,9 +22,9 @@ pub struct Built {
     pub also: &'static str,
     /// When its key moment is, in milliseconds: it opens a little before. 0 is the end of the first timer.
     pub at: u32,
-    /// What is worth trying; the first one says what to look at as it opens.
+    /// Suggestions for the user. The first one says what to look at when the scenario opens.
     pub tries: &'static [&'static str],
-    /// The pages of its lesson, where it has one.
+    /// The pages of its lesson, if it has one.
     pub lesson: &'static [Page],
     /// The scenario.
     pub toml: &'static str,

@@ -16,7 +16,7 @@ const LONG: Time = Time(600_000_000);
 /// A figure plays up to its scenario's `until` if that is no later than this.
 const SHORT: Time = Time(60_000_000);
 
-/// What overrides a scenario.
+/// The options that override a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The protocol's name. If the scenario has none either: `raft`.
@@ -25,9 +25,9 @@ pub struct Options {
     pub nodes: Option<u64>,
     /// The seed.
     pub seed: Option<u64>,
-    /// Where playback starts.
+    /// The start of playback.
     pub start: Option<Time>,
-    /// Where playback ends.
+    /// The end of playback.
     pub end: Option<Time>,
 }
 
@@ -38,9 +38,9 @@ pub struct Script {
     pub scenario: Scenario,
     /// Captions, in order of time.
     pub captions: Vec<(Time, String)>,
-    /// Where playback starts.
+    /// The start of playback.
     pub start: Time,
-    /// Where playback ends.
+    /// The end of playback.
     pub end: Time,
 }
 

@@ -26,7 +26,7 @@ pub fn latency(Scenario { network, .. }: &Scenario) -> Micros {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Speed(usize);
 
-/// What each speed is called, and its factor against real time; `None` is as fast as it goes.
+/// The name of each speed, and its factor against real time. `None` is as fast as possible.
 const SPEEDS: [(&str, Option<f64>); 10] = [
     ("1/1000", Some(0.001)),
     ("1/400", Some(0.0025)),
@@ -83,19 +83,19 @@ impl Speed {
         Self((self.0 + 1).min(SPEEDS.len() - 1))
     }
 
-    /// What it is called.
+    /// Its name.
     #[must_use]
     pub fn name(self) -> &'static str {
         SPEEDS[self.0].0
     }
 
-    /// Microseconds of the run a microsecond of real time; `None` where it goes as fast as it can.
+    /// Microseconds of the run in a microsecond of real time. `None` if it runs as fast as it can.
     #[must_use]
     pub fn factor(self) -> Option<f64> {
         SPEEDS[self.0].1
     }
 
-    /// Microseconds of the run that pass in this many milliseconds of real time; a generous second where it is unbounded.
+    /// Microseconds of the run that pass in this many milliseconds of real time; a generous second if it is unbounded.
     #[must_use]
     pub fn span(self, real_ms: f64) -> f64 {
         real_ms * 1_000.0 * self.factor().unwrap_or(4.0)

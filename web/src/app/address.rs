@@ -49,7 +49,7 @@ impl Said {
     }
 }
 
-/// Where a run comes from.
+/// The source of a run.
 #[derive(Clone, Copy, PartialEq)]
 enum Origin {
     /// The address bar, which needs no update.

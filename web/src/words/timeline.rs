@@ -44,7 +44,7 @@ pub mod marks {
         }
     }
 
-    /// Where the cursor is among the records.
+    /// The cursor's position among the records.
     #[must_use]
     pub fn position(position: u64, records: u64) -> String {
         format!("record {position} of {records}")

@@ -154,7 +154,7 @@ fn a_signer_never_shows_its_secret() {
     assert_eq!(shown, format!("Ed25519Signer(n1, {key})"));
 }
 
-/// What is done to an honest claim.
+/// A change to an honest claim.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Nothing,

@@ -9,17 +9,17 @@ crate::rules::rules! {
     60 PbftVotesMatchDigest = "pbft.votes-match-digest", Safety;
     /// A replica commits only what is prepared (PBFT §4.2).
     61 PbftCommitAfterPrepared = "pbft.commit-after-prepared", Safety;
-    /// A new view is accepted only where it follows from its view changes (PBFT §4.4).
+    /// A new view is accepted only if it follows from its view changes (PBFT §4.4).
     62 PbftNewViewFollows = "pbft.new-view-follows", Safety;
     /// A view change proves all that was prepared (PBFT §4.4).
     63 PbftViewChangeKeepsPrepared = "pbft.view-change-keeps-prepared", Safety;
-    /// What a replica accepts is durable before it says so: it says one thing, restarted or not (PBFT §4.2).
+    /// A replica stores an accepted batch before it says so, so a restart cannot change its word (PBFT §4.2).
     64 PbftPersistBeforePrepare = "pbft.persist-before-prepare", Safety;
     /// The proof that a batch is prepared is durable before the commit leaves (PBFT §4.2, §4.4).
     65 PbftPersistBeforeCommit = "pbft.persist-before-commit", Safety;
-    /// That a replica has left a view is durable before it says so (PBFT §4.4).
+    /// A replica stores that it has left a view before it says so (PBFT §4.4).
     66 PbftPersistBeforeViewChange = "pbft.persist-before-view-change", Safety;
-    /// A fetched snapshot is taken only where it has the proven hash (PBFT §5.3.2).
+    /// A fetched snapshot is taken only if it has the proven hash (PBFT §5.3.2).
     67 PbftSnapshotMatchesProof = "pbft.snapshot-matches-proof", Safety;
     /// A sequence number without a prepared batch gets the null request in a new view (PBFT §4.4). Liveness.
     68 PbftNullRequests = "pbft.null-requests", Liveness;

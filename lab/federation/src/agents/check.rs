@@ -23,7 +23,7 @@ use crate::sim::Judge;
 /// The program of a simulated agent that sends no effects.
 pub(super) const PROGRAM: &str = "counter";
 
-/// What every run must keep.
+/// A property that every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Invariant {
     /// No agent runs twice under one epoch.

@@ -20,7 +20,7 @@ const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
 /// A request that is open for longer counts as waiting. It covers one timeout and the retry.
 const PATIENCE: Span = Span::from_millis(600);
 
-/// What a client gets from its agent at present.
+/// The service that an agent gives a client at present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Service {
@@ -52,7 +52,7 @@ pub struct Client {
 }
 
 impl World {
-    /// What the agent's first client that only reads, or only writes, gets. `None` if there is no such client.
+    /// The service for the agent's first client that only reads, or only writes. `None` if there is no such client.
     pub fn service(&self, agent: AgentId, reads: bool) -> Option<Service> {
         let wanted = (agent, if reads { 1_000_000 } else { 0 });
         let client = self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)?;

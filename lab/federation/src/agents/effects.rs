@@ -159,7 +159,7 @@ fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -
 }
 
 impl World {
-    /// What a client writes: a number, for a relay after one of its routes.
+    /// A client's write: a number. For a relay, one of its routes comes first.
     pub fn request_to(&mut self, agent: AgentId) -> Bytes {
         let number = (1 + self.sim.rng.below(9)).to_le_bytes();
         let routes = || self.script.routes.iter().filter(move |(relay, _)| *relay == agent);

@@ -17,7 +17,7 @@ use crate::sim::{Host, RaftMessage};
 
 pub(super) const GROUPS: [Group; 2] = [Group::Cluster, Group::Data];
 
-/// What travels on the network.
+/// A packet on the network.
 #[derive(Clone, Debug, Serialize)]
 pub enum Packet {
     Node(Message),
@@ -28,7 +28,7 @@ pub enum Packet {
     Reply(ClientId, RequestNumber, Reply),
 }
 
-/// What the steps of a process produce.
+/// The output of a process's steps.
 #[derive(Debug, Default)]
 pub struct Outbox {
     pub packets: Vec<(NodeId, Packet)>,

@@ -17,7 +17,7 @@ use crate::sim::{OUTSIDE, World as _};
 /// global agents have numbers above it.
 pub(super) const ABROAD: u32 = 10_000;
 
-/// What a world knows of the other level.
+/// A world's knowledge of the other level.
 #[derive(Debug, Default)]
 pub struct Border {
     /// In a region: the global level.

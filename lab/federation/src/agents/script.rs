@@ -47,7 +47,7 @@ pub struct Script {
     pub mailbox_bytes: u64,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
-    /// What this run promises about the failure detector.
+    /// This run's promise about the failure detector.
     pub promise: Option<Promise>,
     /// With regions this script is that of the global group. Its node n is the gateway of region n, its agents are g1,
     /// g2, …, and its disturbances treat the nodes of a region like their gateway.
@@ -88,7 +88,7 @@ impl Zones {
     }
 }
 
-/// What a joining node brings. Only a valid invitation admits it.
+/// The invitation of a joining node. Only a valid one admits it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invitation {
     /// A token and its secret.

@@ -22,7 +22,7 @@ use crate::scenario::{MAX_TIME, Player, Scenario, ScenarioError, TICK};
 use history::{History, Why};
 use scene::{Frame, Layout, Setup};
 
-/// What the page does with any run.
+/// The operations that the page needs from any run.
 pub trait Run {
     /// The present time.
     fn now(&self) -> u32;
@@ -90,7 +90,7 @@ impl Map {
         Ok(Self { player, history, layout: Layout::default() })
     }
 
-    /// What does not change during the run.
+    /// The facts that do not change during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
         Setup::of(self.player.scenario())

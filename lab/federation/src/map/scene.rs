@@ -1,4 +1,4 @@
-//! What is there to draw? Nodes, zones and agents are named by their numbers, which count from 1.
+//! The data that the map draws. Nodes, zones and agents are named by their numbers, which count from 1.
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::cluster::{Agent, Role};
@@ -14,7 +14,7 @@ use crate::map::history::{Entry, History, Procedure};
 use crate::map::millis;
 use crate::scenario::{Player, Scenario, Status};
 
-/// What does not change during a run.
+/// The facts that do not change during a run.
 #[derive(Debug, Default, Serialize)]
 pub struct Setup<'a> {
     pub(crate) name: &'a str,
@@ -42,7 +42,7 @@ pub(crate) struct Question<'a> {
     why: &'a str,
 }
 
-/// Where the nodes stand and who probes whom. It changes seldom.
+/// The places of the nodes, and the peers that each probes. It seldom changes.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Layout {
     sites: Vec<Site>,
@@ -91,7 +91,7 @@ pub(crate) struct Node {
     pub power: &'static str,
     /// The watcher, and its φ in tenths.
     pub phi: Option<(u32, u16)>,
-    /// What is left of its lease.
+    /// The remainder of its lease.
     pub lease: u32,
 }
 

@@ -1,4 +1,4 @@
-//! What is there to draw of partitioned state? A range is its first slot and the slot after its last.
+//! The data that the map draws for shards. A range is its first slot and the slot after its last.
 
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_federation::shard::{GroupId, Range};
@@ -81,7 +81,7 @@ impl Shards {
         Ok(Self { live: Live::new(World::new(&scenario.script)), scenario, log: Vec::new() })
     }
 
-    /// What does not change during the run.
+    /// The facts that do not change during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
         let ShardScenario { name, about, script, without, .. } = &self.scenario;

@@ -38,7 +38,7 @@ pub const TICK: Span = Span::from_millis(1);
 pub struct Scenario {
     /// Its title.
     pub name: String,
-    /// What it shows.
+    /// The scenario's description.
     pub about: String,
     /// The cluster and the steps.
     pub script: Script,
@@ -46,15 +46,15 @@ pub struct Scenario {
     pub regions: Vec<Zones>,
     /// The rules that are switched off.
     pub without: Vec<Rule>,
-    /// What must come true.
+    /// The expectations that the run must meet.
     pub expectations: Vec<Expectation>,
-    /// What a learner predicts, in the order of time.
+    /// The questions for a learner, in the order of time.
     pub questions: Vec<Question>,
     /// No step and no expectation lies after this time.
     pub end: Time,
 }
 
-/// What is wrong with a file.
+/// An error in a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, column {column}: {message}")]
 pub struct ScenarioError {
@@ -62,7 +62,7 @@ pub struct ScenarioError {
     pub line: usize,
     /// The character in the line, from 1.
     pub column: usize,
-    /// What is wrong, and what would be right.
+    /// The mistake and its correction.
     pub message: String,
 }
 
@@ -82,7 +82,7 @@ pub struct Expectation {
 pub struct Question {
     /// When it is asked.
     pub at: Time,
-    /// What the learner needs to know.
+    /// The explanation before the question.
     pub text: String,
     /// The question.
     pub ask: String,
@@ -118,7 +118,7 @@ pub struct Place {
     pub nodes: Vec<NodeId>,
 }
 
-/// What the log says about a node, in one word.
+/// A node's state in the log, as one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
@@ -210,7 +210,7 @@ impl Player {
         Self { scenario, live, met, answers }
     }
 
-    /// What it runs.
+    /// The scenario that it runs.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {
         &self.scenario

@@ -196,7 +196,7 @@ pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
     word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
 }
 
-/// What the names in a file mean.
+/// Resolves the names in a file.
 struct Names {
     /// The zone of each node.
     zones: Vec<Zone>,

@@ -21,7 +21,7 @@ const FAULT: Span = Span::from_secs(3);
 pub struct ShardScenario {
     /// Its title.
     pub name: String,
-    /// What it shows.
+    /// The scenario's description.
     pub about: String,
     /// The groups and the steps.
     pub script: Script,

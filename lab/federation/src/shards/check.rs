@@ -16,7 +16,7 @@ use quorumscope_federation::types::{decode, digest};
 use super::{Coverage, Decision, Line, Script};
 use crate::sim::Judge;
 
-/// What every run must keep.
+/// A property that every run must keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invariant {
     /// No key has two owners.
@@ -157,7 +157,7 @@ impl Checker {
         });
     }
 
-    /// What still differs from a state of rest.
+    /// The reason why the cluster is not at rest yet, if there is one.
     pub fn unsettled(&self) -> Option<String> {
         let map = self.groups.get(&GroupId::Global)?.0.map()?;
         if let Some(order) = map.moves().first() {

@@ -40,7 +40,7 @@ pub struct Progress {
     pub order: Move,
     /// The node of the mover that has asked last.
     pub driver: NodeId,
-    /// What that mover asked for.
+    /// The stage that this mover asked for.
     pub stage: Stage,
     /// When the move reached that stage.
     pub since: Time,

@@ -28,7 +28,7 @@ pub(crate) use world::{Sim, World};
 pub struct Violation<I> {
     /// The invariant.
     pub invariant: I,
-    /// What happened.
+    /// A description of the event.
     pub detail: String,
 }
 
@@ -61,7 +61,7 @@ pub struct Report<Invariant, Coverage, Line> {
     pub digest: Digest,
     /// The number of simulated events.
     pub events: u64,
-    /// What has happened how often.
+    /// The counts of the run's events.
     pub coverage: Coverage,
     /// The time line, if the run keeps one.
     pub lines: Vec<(Time, Line)>,

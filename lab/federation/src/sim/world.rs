@@ -37,7 +37,7 @@ impl<Stage: Copy> When<Stage> {
 /// A step of a script.
 pub type Step<W> = (When<<W as World>::Stage>, <W as World>::Action);
 
-/// What a simulation adds to its [`Sim`].
+/// The parts that a simulation adds to its [`Sim`].
 pub trait World: Sized {
     type Event: Clone;
     /// It names something that has a deadline.

@@ -54,7 +54,7 @@ pub struct Link {
     pub explanation: Explanation,
 }
 
-/// Where a chain stops.
+/// The end of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// At a record without a cause: an outside input, or the passing of time.
@@ -70,7 +70,7 @@ pub enum Origin {
 pub struct Chain {
     /// The record itself first, then its cause, and so on back.
     pub links: Vec<Link>,
-    /// Where the chain stops.
+    /// The end of the chain.
     pub origin: Origin,
 }
 

@@ -16,10 +16,10 @@ use super::raft_trace::{Place, role};
 use super::reader::Document;
 use super::slices::Notation::Json;
 
-/// What specifications call a term, without case and underscores.
+/// The names of a term in specifications, without case and underscores.
 const TERMS: [&str; 8] = ["term", "terms", "currentterm", "view", "currentview", "epoch", "currentepoch", "ballot"];
 
-/// What they call the sender, the receiver and the kind of a message.
+/// Their names for the sender, the receiver and the kind of a message.
 const SENDERS: [&str; 5] = ["from", "src", "source", "msource", "sender"];
 const RECEIVERS: [&str; 6] = ["to", "dst", "dest", "mdest", "receiver", "destination"];
 const KINDS: [&str; 3] = ["type", "kind", "mtype"];

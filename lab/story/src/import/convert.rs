@@ -55,7 +55,7 @@ impl FromStr for Target {
 pub struct Converted {
     /// The new file.
     pub text: String,
-    /// What was left out or is wrong with the input, one sentence each.
+    /// The omissions and the input's errors, one sentence each.
     pub notes: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ pub enum ConvertError {
     /// The target cannot hold the input.
     #[error("{} cannot hold this input; convert it to {}", target.name(), names(possible))]
     CannotHold {
-        /// What was asked for.
+        /// The requested target.
         target: Target,
         /// The targets that can hold it.
         possible: Vec<Target>,

@@ -1,4 +1,4 @@
-//! What all readers of documents share: lanes by name, quoted lines, and the finishing of a story.
+//! The parts that all readers of documents share: lanes by name, quoted lines, and the finishing of a story.
 
 use std::collections::BTreeMap;
 

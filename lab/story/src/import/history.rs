@@ -11,7 +11,7 @@ pub(crate) struct Operation {
     pub(crate) process: u64,
     /// As people read it: `write 3`.
     pub(crate) text: String,
-    /// The register, where there are several.
+    /// The register, if there are several.
     pub(crate) key: Option<String>,
     /// `None` if it is no operation on a register.
     pub(crate) action: Option<Action>,

@@ -58,7 +58,7 @@ pub(crate) fn operations(document: &Document) -> History<'_> {
     history(document, &entries, &damaged)
 }
 
-/// What each process called. Threads write their log lines in an order of their own.
+/// The calls of each process. Threads write their log lines in an order of their own.
 fn calls<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
     let mut calls: Vec<_> = entries.iter().filter(|it| it.outcome.is_none()).map(|it| (it.process, it.f)).collect();
     calls.sort_unstable();

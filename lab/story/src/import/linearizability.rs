@@ -33,7 +33,7 @@ const WINDOW_WRITES: usize = 16;
 /// The steps of the search in a window. Windows are only a shortcut: the first one that needs more ends it.
 const MAX_WINDOW_STEPS: u64 = 10_000_000;
 
-/// What a register may hold at first. A history does not say it, and tests use all three.
+/// The possible first values of a register. A history does not name one, and tests use all three.
 const INITIAL_VALUES: [&str; 3] = [NIL, "0", "\"\""];
 
 /// How many concurrent operations a finding quotes.

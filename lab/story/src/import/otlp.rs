@@ -57,7 +57,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     draft.finish()
 }
 
-/// The service, and its instance where the resource names one.
+/// The service, and its instance if the resource names one.
 fn lane_name(resource: &str) -> String {
     let resource: Value =
         Json.field(resource, "resource").and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default();

@@ -41,7 +41,7 @@ pub(crate) struct Checks {
     commit_beyond_log: Option<Violation>,
 }
 
-/// What a member may not take back.
+/// The promises that a member may not take back.
 #[derive(Default)]
 struct Promises {
     term: Option<(u64, LineId)>,

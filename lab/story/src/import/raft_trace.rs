@@ -10,11 +10,11 @@ use super::draft::Draft;
 use super::raft_checks::Checks;
 use super::reader::Document;
 
-/// What a member did, and its state at that point.
+/// A member's action, and its state at that point.
 pub(crate) struct Event {
     pub(crate) member: String,
     pub(crate) role: SpanKind,
-    /// `None` where the trace writes a term that is not the member's.
+    /// `None` if the trace writes a term that is not the member's.
     pub(crate) term: Option<u64>,
     pub(crate) last_index: u64,
     pub(crate) commit: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Message {
     /// The receiver of a message that is sent, or the sender of one that is received.
     pub(crate) peer: String,
     pub(crate) name: String,
-    /// What tells it from other messages with this name, the same at both ends.
+    /// Distinguishes it from other messages with this name. It is the same at both ends.
     pub(crate) content: String,
     pub(crate) kind: MessageKind,
 }

@@ -65,7 +65,7 @@ enum Packing {
     },
 }
 
-/// Where the text of the present file goes.
+/// The destination of the current file's text.
 #[derive(Default)]
 enum Content {
     /// No file has begun.
@@ -136,7 +136,7 @@ impl Reader {
         self.documents.first().filter(|_| self.documents.len() == 1 && self.logs.is_none())
     }
 
-    /// What is wrong with the files as bytes, whatever their format.
+    /// The errors in the files' bytes, whatever their format.
     pub(crate) fn problems(&self) -> &[String] {
         &self.problems
     }

@@ -6,7 +6,7 @@ use super::scene::Scene;
 use crate::Cause;
 use crate::time::of_day;
 
-/// What to look at next.
+/// Advises the reader on the next thing to check.
 pub(super) fn advice(scene: &Scene, found: &Finding) -> String {
     let (name, metric) = (scene.name, scene.cluster.reader.disk_metric);
     let rest = scene.log_end().filter(|_| !found.sure && !scene.cluster.mixed);

@@ -158,7 +158,7 @@ fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, first) = (scene.name, scene.own_after().next());
-    // Where members are mixed, the leader's later lines and its stop may be left out.
+    // If members are mixed, the leader's later lines and its stop may be left out.
     let dropped = scene.cluster.mixed && !scene.cluster.reader.logs_handovers;
     if dropped || first.is_some_and(|event| event.what != What::Started) {
         return None;
@@ -235,7 +235,7 @@ fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 /// A leader that runs notices soon that it is cut off. One that notices nothing did not run.
 fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
-    // Where members are mixed, the lines that break the silence may be left out.
+    // If members are mixed, the lines that break the silence may be left out.
     if scene.cluster.mixed {
         return None;
     }

@@ -16,7 +16,7 @@ pub(super) fn complete(cluster: &mut Cluster) {
         lost_terms(&mut cluster.events, &member.events);
         replays(&mut cluster.events, &member.events);
     }
-    // Where timeouts are left out, every election looks like a handover.
+    // If timeouts are left out, every election looks like a handover.
     added.retain(|event| !cluster.mixed || event.what != What::TakesOver);
     // The member that handed over stops sending its log at that time.
     for taken in &mut added {

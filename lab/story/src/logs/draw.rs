@@ -114,7 +114,7 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
     deaths
 }
 
-/// What an event is to a reader of the picture, if it is worth a mark.
+/// The mark and the sentence of an event, if the picture shows it.
 fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
     let (me, took) = (cluster.name(event.me), duration(event.took));
     let peer = event.peer.map_or("another member", |peer| cluster.name(peer));

@@ -1,4 +1,4 @@
-//! What a line can mean. These meanings are the same for every server; everything after the tables reads only them.
+//! The meanings of log lines. They are the same for every server, and all code after the tables reads only them.
 
 use super::stamp::SECOND;
 use crate::At;
@@ -92,7 +92,7 @@ pub(super) enum What {
     SnapshotInstalled,
 }
 
-/// What a story loses without an event.
+/// The importance of an event to a story.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Worth {
     /// A mark.

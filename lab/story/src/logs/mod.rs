@@ -59,7 +59,7 @@ struct Lines {
     tally: Tally,
 }
 
-/// What the current file has held so far.
+/// The counts for the current file so far.
 #[derive(Default)]
 struct Tally {
     records: u64,

@@ -64,7 +64,7 @@ impl<'a> Scene<'a> {
         let missed = losses.values().copied().filter(|event| event.at >= lost - TOGETHER).min_by_key(|event| event.at);
         let missed = missed.filter(|_| given_up.is_none());
         let onset = missed.map_or(lost, |event| event.at.min(lost));
-        // What follows the leader's own return to office belongs to another end.
+        // Events after the leader's own return to office belong to another end.
         let returned = next.filter(|next| next.leader == led.leader).map_or(At::MAX, |next| next.from);
         let events = around(lost, onset - BEFORE - MAX_FOLD, returned.min(lost + AFTER));
         Self {

@@ -19,7 +19,7 @@ use super::event::{Event, Failure, What};
 use super::record::{Layout, Record};
 use super::stamp;
 
-/// What Quorumscope knows about one kind of server.
+/// The description of one kind of server.
 pub(super) struct Reader {
     /// The format's name for people.
     pub format: &'static str,
@@ -40,16 +40,16 @@ pub(super) struct Reader {
     pub followers_name_leaders: bool,
     /// A leader logs its handovers, and hands over when it is stopped.
     pub logs_handovers: bool,
-    /// What to say if the logs hold no vote.
+    /// The sentence for logs that hold no vote.
     pub without_votes: &'static str,
-    /// Where the server shows the latency of its disk.
+    /// The place where the server shows the latency of its disk.
     pub disk_metric: &'static str,
 }
 
 /// A meaning, the pattern of the message, and patterns of fields by key. A field may be absent.
 pub(super) type Sentence = (What, &'static str, &'static [(&'static str, &'static str)]);
 
-/// What a line tells about one member. Each part may be empty.
+/// A line's facts about one member. Each part may be empty.
 #[derive(Default)]
 pub(super) struct Member<'a> {
     pub id: Cow<'a, str>,

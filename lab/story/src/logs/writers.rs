@@ -59,7 +59,7 @@ pub(super) fn split(gathered: &Gathered) -> (Vec<usize>, Vec<usize>) {
     (ours, others)
 }
 
-/// What tells a source's cluster: its unique ids, and addresses that have none.
+/// The keys that identify a source's cluster: its unique ids, and addresses that have none.
 fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
     let is_address = |who: Who| names.texts[who].contains(':');
     let is_unique = |who: Who| !is_address(who) && names.texts[who].len() >= UNIQUE_ID;
@@ -72,7 +72,7 @@ fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
     source.mentions.iter().filter_map(key).collect()
 }
 
-/// The first writer of each of `ours`, where the lines tell it.
+/// The first writer of each of `ours`, if the lines name it.
 ///
 /// hashicorp/raft's JSON never names the writer. It is the member that the source never calls a peer, and that writes
 /// no other source at that time. Other sources without a writer continue a file of the same name, or belong to the
@@ -135,7 +135,7 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
     found
 }
 
-/// What the rotated files and the processes of one member have in common: `m1` of `m1.log.2`, `host etcd` of
+/// The name that the rotated files and the processes of one member share: `m1` of `m1.log.2`, `host etcd` of
 /// `host etcd[123]`.
 pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str) {
     let file = files[source.file].as_str();

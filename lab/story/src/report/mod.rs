@@ -225,7 +225,7 @@ fn checks(story: &Story) -> Vec<Block> {
     out
 }
 
-/// Who is who, each clock, and how much trouble each member had. A column without content is left out.
+/// The members' names, their clocks, and how much trouble each had. A column without content is left out.
 fn members(story: &Story) -> Vec<Block> {
     let mut rows = vec![head(&[
         "member",

@@ -13,7 +13,7 @@ pub use recording::Recording;
 
 use crate::SpanKind;
 
-/// What one member says about itself and its Raft group.
+/// One member's report on itself and its Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// The member that answers.
@@ -28,9 +28,9 @@ pub struct Status {
     pub commit: Option<u64>,
     /// The member that it takes for the leader.
     pub leader: Option<String>,
-    /// What a leader knows of each member's log. Empty for any other role.
+    /// A leader's knowledge of each member's log. Empty for any other role.
     pub progress: Vec<Progress>,
-    /// The ids and names of the members, where they differ.
+    /// The ids and names of the members, if they differ.
     pub names: Vec<(String, String)>,
     /// The part of the answer that shows the role, to be quoted.
     pub quote: String,

@@ -19,7 +19,7 @@ const MAX_EVENTS: usize = 2_000;
 /// How many members are kept. Real groups have fewer than ten at a time.
 const MAX_MEMBERS: usize = 100;
 
-/// What the members of one cluster have answered so far.
+/// The answers of one cluster's members so far.
 #[derive(Debug, Default)]
 pub struct Recording {
     format: String,
@@ -42,7 +42,7 @@ pub struct Recording {
 struct Source {
     url: String,
     asked: u64,
-    /// Who answered last.
+    /// The member that answered last.
     member: Option<usize>,
     /// The result of the last question.
     result: Option<Result<Status, String>>,

@@ -1,4 +1,4 @@
-//! What a report says first, and what it keeps from the terminal.
+//! Tests the beginning of a report, and the text that it keeps from the terminal.
 
 use quorumscope_story::{Axis, Check, Mark, MarkKind, Story, report};
 

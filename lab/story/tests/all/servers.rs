@@ -1,4 +1,4 @@
-//! What single servers write: Vault 2.0.1, an embedded etcd, and the prober of etcd 3.4.23 and 3.5.1.
+//! Tests the logs of single servers: Vault 2.0.1, an embedded etcd, and the prober of etcd 3.4.23 and 3.5.1.
 //!
 //! The lines have the servers' wording, and made-up names and times.
 

@@ -51,7 +51,7 @@ pub struct Look {
     pub width: f64,
     /// In pixels; at least half of the default, which depends on the panels alone.
     pub height: Option<f64>,
-    /// What it shows.
+    /// The panels that it shows.
     pub panels: Vec<Panel>,
     /// Its colours.
     pub theme: Theme,
@@ -145,7 +145,7 @@ pub(crate) struct Moment<'a> {
     /// Messages lost within `linger` before.
     pub losses: Vec<Loss>,
     pub linger: Micros,
-    /// What happened in `window`.
+    /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
 }

@@ -19,7 +19,7 @@ pub(super) enum Layer {
 
 pub(super) const LAYERS: [Layer; 3] = [Layer::Ground, Layer::Nodes, Layer::Moving];
 
-/// What changes smoothly about a sprite.
+/// The property of a sprite that changes smoothly.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Motion {
     Rest,

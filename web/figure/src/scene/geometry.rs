@@ -82,11 +82,11 @@ impl Point {
 /// that the two directions of a link never cover each other.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Lane {
-    /// Where it starts, on the rim of the sender.
+    /// Its start, on the rim of the sender.
     pub from: Point,
     /// The point that bends it.
     pub bend: Point,
-    /// Where it ends, on the rim of the receiver.
+    /// Its end, on the rim of the receiver.
     pub to: Point,
 }
 

@@ -50,9 +50,9 @@ pub struct Frame {
 /// A message as a line.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Line {
-    /// Where it leaves.
+    /// The point of departure.
     pub from: Point,
-    /// Where it arrives, is lost, or is known to be at the end of the window.
+    /// The point of arrival or loss, or its known position at the end of the window.
     pub to: Point,
     /// Whether it was lost.
     pub lost: bool,

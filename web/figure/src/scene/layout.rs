@@ -28,7 +28,7 @@ impl Default for Size {
     }
 }
 
-/// Where the text beside a node is anchored.
+/// The anchor of the text beside a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anchor {
     /// Ends at the point.

@@ -45,7 +45,7 @@ fn above_the_prime(below: u8, sign: bool) -> [u8; 32] {
     bytes
 }
 
-/// What is done to a signature after it was made.
+/// A change to a finished signature.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Nothing,
