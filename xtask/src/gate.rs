@@ -126,7 +126,8 @@ fn quick() -> Result<()> {
     // Many tests of the node wait for timers.
     let threads = 3 * std::thread::available_parallelism()?.get();
     let mut tests = cargo_test(&["--", "--quiet", "--exact", "--test-threads", &threads.to_string()]);
-    let mut left_out = String::from("left out: 19 of 20 seeds of each sweep, and the checks of their coverage");
+    let mut left_out = String::from("left out: most seeds and cases of each sweep, and the checks of their coverage");
+    left_out += "\nleft out: the golden runs with records, and those with real signatures";
     for (what, starts) in SLOW {
         let is_slow = |name: &&str| *name != ONE_CLUSTER && starts.iter().any(|start| name.starts_with(start));
         let slow: Vec<_> = names.clone().filter(is_slow).collect();
@@ -195,8 +196,8 @@ fn site_works() -> Result<()> {
 
 /// Builds the page and the package for a step that runs alone.
 fn build_missing() -> Result<()> {
-    // An interrupted `./run` leaves the laboratory without the other pages.
-    if !place::dist().join("story.html").exists() {
+    // An interrupted `./run` leaves a part of the pages, and a note that says so.
+    if !place::dist().join("story.html").exists() || place::dist().join(crate::run::UNFINISHED).exists() {
         page::build(page::Build::Release)?;
     }
     if !package::folder().join("package.json").exists() {

@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs, io};
 
 /// The relay knows this name too.
-const UNFINISHED: &str = "unfinished.html";
+pub const UNFINISHED: &str = "unfinished.html";
 
 /// The output of the background build. In the terminal it would hide the server's addresses.
 const LOG: &str = "target/run.log";
@@ -45,14 +45,19 @@ fn supervisor() -> Command {
 
 /// Builds all that `serve` left out.
 pub fn finish() -> Result<()> {
-    let built = page::build(page::Build::Release).and_then(|()| {
-        say_building("the documentation")?;
-        site::build()
-    });
-    if let Err(error) = built {
+    build_rest().or_else(|error| {
         say("The build has failed", &format!("{error:#}. Correct the cause, and start ./run again"))?;
-        return Err(error);
+        Err(error)
+    })
+}
+
+fn build_rest() -> Result<()> {
+    page::build(page::Build::Release)?;
+    if !page::has_node() {
+        return say("This part needs Node", "The figures and the documentation need Node 20 with npm");
     }
+    say_building("the documentation")?;
+    site::build()?;
     println!("built the documentation: it is at /docs/");
     Ok(fs::remove_file(place::dist().join(UNFINISHED))?)
 }

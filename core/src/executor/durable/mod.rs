@@ -190,6 +190,9 @@ impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
             }
             Effect::Write(write) => self.write(write)?,
             Effect::Apply { from, through } => self.apply(from, through)?,
+            Effect::Restore { index } if self.snapshot.as_ref().is_some_and(|held| held.meta.index != index) => {
+                return Err("the snapshot to restore is the newest");
+            }
             Effect::Restore { index } => {
                 self.restore()?;
                 self.unreported.get_or_insert_default().0 = index;
