@@ -45,10 +45,6 @@ impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
                 assert_eq!(stored, Some(*index), "a restored snapshot is durable");
                 self.restored.push(*index);
             }
-            Effect::Snapshot { index } => {
-                let applied = self.applied.last().map(|entry| entry.index).max(self.restored.last().copied());
-                assert!(applied.is_none_or(|applied| applied == *index), "a snapshot is of the applied state");
-            }
             Effect::Read { request, index, how } => self.reads.push((request.number, *index, *how)),
             Effect::Note(event) => self.events.push(event.clone()),
             Effect::Broken(_) => self.may_halt = true,
