@@ -128,6 +128,22 @@ async fn a_reader_behind_the_start_of_the_log_gets_410() {
     assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
 }
 
+/// The large state keeps the automatic snapshot busy while a further write and the request arrive.
+#[tokio::test]
+async fn a_snapshot_on_request_follows_one_that_is_under_way() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(8)).await;
+    let (mut client, large) = (cluster.client(), "x".repeat(500_000));
+    for key in 0..16 {
+        client.set(&key.to_string(), &large, None).await.unwrap();
+    }
+    for _ in 0..4 {
+        for _ in 0..9 {
+            client.set("x", "1", None).await.unwrap();
+        }
+        assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
+    }
+}
+
 #[tokio::test]
 async fn an_operator_moves_the_leader_and_changes_members_while_health_follows() {
     let mut cluster = Cluster::start(3, ProtocolKind::Raft, |config| {
