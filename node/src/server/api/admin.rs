@@ -148,11 +148,16 @@ impl Api {
 
     async fn snapshot(&self) -> Result<Response, Problem> {
         self.require_crash_tolerant("snapshots on request; it takes them at its checkpoints")?;
-        let applied = self.observe().await?.status.applied;
-        if !self.in_time(self.context.node.take_snapshot()).await? {
-            return Err(Problem::stopped());
+        let mut now = self.observe().await?;
+        let applied = now.status.applied;
+        // Raft ignores the request while it makes an older snapshot. Ask again when that one is done.
+        while now.snapshot_index < applied {
+            if !self.in_time(self.context.node.take_snapshot()).await? {
+                return Err(Problem::stopped());
+            }
+            let older = now.snapshot_index;
+            now = self.until(|now| now.snapshot_index > older).await?;
         }
-        let now = self.until(|now| now.snapshot_index >= applied).await?;
         Ok(body::json(&json!({ "index": now.snapshot_index, "bytes": now.snapshot_bytes })))
     }
 
