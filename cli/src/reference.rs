@@ -4,7 +4,7 @@
 
 use std::process::ExitCode;
 
-use quorumscope_figure::glossary::WORDS;
+use quorumscope_figure::glossary::{WORDS, plain};
 use quorumscope_figure::lessons::Page;
 use quorumscope_figure::read_time;
 use quorumscope_figure::scenarios::{self, Built};
@@ -21,7 +21,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
         "repository": env!("CARGO_PKG_REPOSITORY"),
         "commands": commands(&mut program),
         "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
-        "glossary": WORDS.as_slice(),
+        "glossary": WORDS,
         "scenarios": scenarios::all().map(scenario).collect::<Result<Vec<_>, _>>()?,
     }))?;
     Ok(ExitCode::SUCCESS)
@@ -43,7 +43,7 @@ fn scenario(built: &Built) -> Result<Value, Failure> {
     Ok(json!({
         "id": built.id,
         "title": built.title,
-        "about": scenario.about,
+        "about": plain(&scenario.about),
         "protocol": scenario.protocol.name(),
         "toml": built.toml,
         "lesson": built.lesson.iter().map(|page| answered(built, page)).collect::<Result<Vec<_>, _>>()?,

@@ -163,7 +163,7 @@ fn reasons(why: &Explanation) -> String {
     let rules = why.rules.join(", ");
     let sources: Vec<&str> = [why.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
     let sources = if sources.is_empty() { String::new() } else { format!("[{}]", sources.join("; ")) };
-    format!("{} {sources}", why.principle).trim().to_owned()
+    format!("{} {sources}", quorumscope_figure::glossary::plain(why.principle)).trim().to_owned()
 }
 
 fn listed(names: impl IntoIterator<Item = impl Display>) -> String {

@@ -49,7 +49,7 @@ export function lessons() {
 }
 
 export function glossary() {
-  const words = reference.glossary.map(([[name], meaning]) => `## ${name}\n\n${plain(meaning)}`);
+  const words = reference.glossary.map(([name, meaning]) => `## ${name}\n\n${plain(meaning)}`);
   return page("glossary.html", "web/figure/src/glossary.rs", "# Glossary", words.sort(new Intl.Collator("en").compare));
 }
 

@@ -1,128 +1,167 @@
-//! The glossary of technical terms.
+//! The glossary, and the marks by which a text refers to it.
 //!
-//! Each term has its spellings and a definition of one or two sentences. `parts::glossary` finds the terms in a text
-//! and shows their definitions.
+//! An author marks a term as `[[leader]]`, or as `[[leaders|leader]]` with the shown text first. Spelling alone marks
+//! nothing, because one word can have two meanings: a block of HotStuff is not the block of a snapshot. Brackets that
+//! name no term stay as they are.
 
-/// A term: its spellings and its definition. The first spelling is its name.
-pub type Word = (&'static [&'static str], &'static str);
+mod words;
 
-/// The glossary entry that explains the number drawn in a node.
-pub const NUMBER: &str = "term";
+pub use words::WORDS;
 
-/// All glossary entries.
-pub const WORDS: [Word; 51] = [
-    (
-        &["term", "terms"],
-        "The time between two elections, counted 1, 2, 3. Each term has at most one leader. The number in a node is the term or view that it is in.",
-    ),
-    (
-        &["view", "views"],
-        "The time for which one replica leads, counted 0, 1, 2. When too many doubt that leader, the next view begins with another one.",
-    ),
-    (&["leader", "leaders"], "The node that takes requests, gives them their order and sends them to the others."),
-    (&["follower", "followers"], "A node that takes entries from the leader and votes in elections."),
-    (&["candidate", "candidates"], "A node that has heard from no leader for too long and asks the others for votes."),
-    (&["primary"], "The replica that gives requests their order in this view. PBFT's word for the leader."),
-    (&["backup", "backups"], "A replica that checks what the primary says and votes on it."),
-    (&["replica", "replicas"], "A node that holds a full copy of the state."),
-    (
-        &["quorum", "quorums"],
-        "Enough nodes to decide. Any two quorums share a node, so they cannot decide two different things. In Raft it is a majority; where f nodes may lie, 2f+1 of 3f+1.",
-    ),
-    (&["majority", "majorities"], "More than half of the voters: three of five. Two majorities always share a node."),
-    (
-        &["committed", "commits", "commit"],
-        "Decided for good: enough nodes hold it that no later leader can lose it. Only then is it applied, and the client told.",
-    ),
-    (&["commit index"], "The last entry that a node knows to be committed. The leader learns it first."),
-    (
-        &["no-op"],
-        "An entry that does nothing. A new leader appends one, because it may count copies only for entries of its own term; with the no-op, all before it is committed too.",
-    ),
-    (&["log", "logs"], "The numbered list of requests. All nodes apply the same list in the same order."),
-    (
-        &["entry", "entries", "index"],
-        "One place in the log: a request, with its number, the index, and the term in which a leader put it there.",
-    ),
-    (
-        &["lease"],
-        "A time in which no other leader can be elected, because a majority has just answered this one. Until it ends, the leader may answer reads alone.",
-    ),
-    (&["heartbeat", "heartbeats"], "An empty message by which the leader says that it still leads."),
-    (
-        &["election timeout", "timer", "timers"],
-        "How long a node waits to hear from a leader before it asks for votes. It is drawn at random, so two nodes rarely ask at once.",
-    ),
-    (
-        &["election", "elections"],
-        "Nodes vote for one candidate in a term. The candidate with a majority leads that term.",
-    ),
-    (&["split vote"], "Two candidates ask at once and neither gets a majority. The next timeout decides."),
-    (
-        &["pre-vote", "pre-candidate"],
-        "A question before an election: would you vote for me? A node that would lose starts no new term.",
-    ),
-    (&["snapshot", "snapshots"], "The whole state at one entry. It replaces the log up to there."),
-    (
-        &["joint", "joint consensus"],
-        "While members change, both the old and the new set of voters must agree, each with a majority of its own.",
-    ),
-    (&["learner", "learners"], "A node that gets all entries and has no vote yet."),
-    (&["observer", "observers"], "A node that gets what is committed and answers reads. It never votes."),
-    (&["edge", "edges"], "A node that holds the part of the state that it subscribes to."),
-    (&["voter", "voters"], "A node whose vote counts in elections and for commits."),
-    (
-        &["certificate", "certificates"],
-        "Signed votes of a quorum for one thing. Any node can verify it without trusting the sender.",
-    ),
-    (&["checkpoint", "checkpoints"], "A state that a quorum has signed. Replicas can discard the log before it."),
-    (
-        &["view change", "view changes"],
-        "Replicas give up the primary, say with proof what they had prepared, and go on with the next one.",
-    ),
-    (&["pre-prepare"], "The primary's message that gives a batch of requests its sequence number."),
-    (
-        &["prepared", "prepare"],
-        "A quorum has accepted the same batch at this sequence number, so no other one can win there in this view.",
-    ),
-    (&["batch", "batches"], "Requests that are ordered together, under one sequence number."),
-    (&["sequence number", "sequence numbers"], "The place of a batch in the order of all batches."),
-    (
-        &["three-chain"],
-        "Three certified blocks that follow each other directly. They commit the first of them: HotStuff's rule.",
-    ),
-    (&["block", "blocks"], "Requests with a certificate for the block before: so blocks make a chain."),
-    (
-        &["locked", "lock"],
-        "A replica votes for nothing that contradicts its lock, unless a later certificate proves that it may.",
-    ),
-    (
-        &["Byzantine", "lies", "liar", "liars"],
-        "A Byzantine node does anything at all: it lies, stays silent, or says one thing here and another there.",
-    ),
-    (&["partition", "split"], "The network is cut into sides that do not hear each other."),
-    (&["on disk", "durable", "disk"], "What is on disk survives a crash. A node promises nothing before it is."),
-    (&["epoch", "epochs"], "The time between two changes of voters, where nodes may lie."),
-    (&["read index"], "The entry up to which a node must have applied before it may answer a read."),
-    (&["stale"], "Possibly out of date: a client may have written a newer value since."),
-    (
-        &["session", "sessions"],
-        "What the cluster remembers of a client, so that a request that is sent twice is applied once.",
-    ),
-    (
-        &["state machine"],
-        "What the log is for: it applies the entries in order and so has the same state on every node.",
-    ),
-    (&["seed"], "The number from which all chance in a run is drawn. The same seed gives the same run."),
-    (
-        &["threat", "threatened"],
-        "A replica's estimate that some node lies. A high level ends the two quick rounds and begins PBFT.",
-    ),
-    (
-        &["convicted", "evidence"],
-        "Two signed statements that contradict each other prove a lie. The cluster decides on them as on any request.",
-    ),
-    (&["round", "rounds"], "One message to all nodes, and their replies."),
-    (&["ballot", "ballots"], "One attempt to lead in Paxos: a number and a node, such as 2.n1. A higher ballot wins."),
-    (&["acceptor", "acceptors"], "A voter in Paxos. It accepts a value unless it has promised a higher ballot."),
-];
+/// A term: its name and its definition.
+pub type Word = (&'static str, &'static str);
+
+/// The names alone, so that a program that only strips marks holds no definitions.
+const NAMES: [&str; WORDS.len()] = {
+    let mut names = [""; WORDS.len()];
+    let mut place = 0;
+    while place < names.len() {
+        names[place] = WORDS[place].0;
+        place += 1;
+    }
+    names
+};
+
+/// A part of a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Piece<'a> {
+    /// Text without a mark.
+    Plain(&'a str),
+    /// The shown text of a mark, and the index of its term in [`WORDS`].
+    Term(&'a str, usize),
+}
+
+/// The index in [`WORDS`] of the term with this name, in any case.
+#[must_use]
+pub fn index(name: &str) -> Option<usize> {
+    NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))
+}
+
+/// Two brackets on each side of a text without brackets.
+struct Mark<'a> {
+    start: usize,
+    end: usize,
+    shown: &'a str,
+    name: &'a str,
+}
+
+fn marks(text: &str) -> impl Iterator<Item = Mark<'_>> {
+    text.match_indices('[').filter_map(move |(start, _)| {
+        let rest = text.get(start..)?.strip_prefix("[[")?;
+        let (inside, after) = rest.split_at(rest.find(['[', ']'])?);
+        let (shown, name) = inside.split_once('|').unwrap_or((inside, inside));
+        after.starts_with("]]").then_some(Mark { start, end: start + inside.len() + 4, shown, name })
+    })
+}
+
+/// Splits a text at its marks.
+#[must_use]
+pub fn pieces(text: &str) -> Vec<Piece<'_>> {
+    let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Piece::Plain);
+    let (mut pieces, mut from) = (Vec::new(), 0);
+    for mark in marks(text) {
+        if let Some(term) = index(mark.name) {
+            pieces.extend(between(from, mark.start));
+            pieces.push(Piece::Term(mark.shown, term));
+            from = mark.end;
+        }
+    }
+    pieces.extend(between(from, text.len()));
+    pieces
+}
+
+/// A text without its marks, for places that show no tips.
+#[must_use]
+pub fn plain(text: &str) -> String {
+    pieces(text).into_iter().map(|(Piece::Plain(shown) | Piece::Term(shown, _))| shown).collect()
+}
+
+/// The names that a text marks and the glossary lacks.
+#[must_use]
+pub fn unknown(text: &str) -> Vec<&str> {
+    marks(text).map(|mark| mark.name).filter(|name| index(name).is_none()).collect()
+}
+
+/// A text that looks the same and has no marks. Use it where a client's data stands among an author's words.
+#[must_use]
+pub fn literal(text: &str) -> String {
+    // A word joiner has no width, and screen readers skip it.
+    text.replace('[', "[\u{2060}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use quorumscope_lab::scenario::Scenario;
+
+    use super::*;
+
+    #[test]
+    fn only_a_mark_makes_a_term() {
+        let (leader, term) = (index("leader").unwrap(), index("term").unwrap());
+        assert_eq!(pieces("Draw round the block."), [Piece::Plain("Draw round the block.")]);
+        assert_eq!(
+            pieces("[[Leader]] of two [[terms|term]]"),
+            [Piece::Term("Leader", leader), Piece::Plain(" of two "), Piece::Term("terms", term)]
+        );
+        assert_eq!(plain("“[[Leaders|leader]]” at [1 s], [[[term]]]"), "“Leaders” at [1 s], [term]");
+        assert!(pieces("").is_empty());
+    }
+
+    #[test]
+    fn brackets_that_name_no_term_stay() {
+        for text in ["[[step]]", "[[leader", "[[leader]", "leader]]", "[[]]", "[[|]]", "[[a|b|leader]]", "[[ü", "[["] {
+            assert_eq!(plain(text), text);
+        }
+        assert_eq!(unknown("[[leaders]], [[leaders|leader]] and [[x|y]]"), ["leaders", "y"]);
+    }
+
+    #[test]
+    fn the_data_of_a_client_marks_nothing() {
+        let text = literal("x = [[[leader]]]");
+        assert_eq!(pieces(&text), [Piece::Plain(&text)]);
+        assert_eq!(text.replace('\u{2060}', ""), "x = [[[leader]]]");
+    }
+
+    #[test]
+    fn no_name_belongs_to_two_terms() {
+        for (place, (name, _)) in WORDS.iter().enumerate() {
+            assert_eq!(index(name), Some(place), "{name}");
+        }
+    }
+
+    #[test]
+    fn every_built_in_scenario_marks_known_terms() {
+        for built in crate::scenarios::all() {
+            let about = Scenario::from_toml(built.toml).expect("it can be read").about;
+            for text in built.tries.iter().copied().chain([&*about]) {
+                assert!(!plain(text).contains("[["), "{}: {text}", built.id);
+            }
+        }
+    }
+
+    /// Appends the marks without a term in the Rust files of a folder, apart from their tests and comments.
+    fn unknown_in(folder: &Path, found: &mut Vec<String>) {
+        for entry in std::fs::read_dir(folder).expect("the folder exists") {
+            let path = entry.expect("it can be listed").path();
+            if path.is_dir() {
+                unknown_in(&path, found);
+            } else if !path.to_string_lossy().ends_with("tests.rs") {
+                let code = std::fs::read_to_string(&path).expect("it is text");
+                let lines = code.lines().take_while(|line| *line != "#[cfg(test)]");
+                let names = lines.filter(|line| !line.trim_start().starts_with("//")).flat_map(unknown);
+                found.extend(names.map(|name| format!("{}: {name}", path.display())));
+            }
+        }
+    }
+
+    #[test]
+    fn the_words_of_the_page_and_the_principles_of_the_protocols_mark_known_terms() {
+        let mut found = Vec::new();
+        for folder in ["../src/words", "../../lab/src/protocols", "../../lab/src/trace"] {
+            unknown_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut found);
+        }
+        assert_eq!(found, [""; 0]);
+    }
+}

@@ -4,6 +4,7 @@
 //! notice replaces the caption, never the picture or the board. It disappears by itself unless it has the pointer or
 //! the focus.
 
+use quorumscope_figure::glossary::literal;
 use yew::prelude::*;
 
 use super::App;
@@ -39,7 +40,7 @@ impl App {
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());
-                model.look().map(Into::into).or_else(|| model.sentence()).or_else(silence)
+                model.look().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
             }
         };
         let props = HintProps {

@@ -199,10 +199,10 @@ mod tests {
             early: None,
         });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("make it Byzantine"));
+        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").lies = true;
         let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
-        assert!(said.contains("n1 leads, and lies") && !said.contains("make it Byzantine"), "{said}");
+        assert!(said.contains("n1 leads, and lies") && !said.contains("Byzantine"), "{said}");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use quorumscope_lab::trace::members::Changing;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
-use super::glossary::{explained, hinted};
+use super::glossary::explained;
 use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
 use super::operations::{actions_of_disk, actions_of_liar, actions_of_link, actions_of_message, actions_of_node};
@@ -94,7 +94,7 @@ fn why(props: &Props) -> Html {
         html! {
             <section class="why" data-testid="why">
                 <h2>{ &why.question }</h2>
-                <p>{ explained(&why.answer.sentence) }</p>
+                <p>{ &why.answer.sentence }</p>
                 if !why.answer.principle.is_empty() { <p class="quiet">{ explained(why.answer.principle) }</p> }
                 if !why.answer.paper.is_empty() { <p class="cite">{ why.answer.paper }</p> }
             </section>
@@ -107,7 +107,7 @@ fn event_button(id: RecordId, at: String, text: String, headline: bool, props: &
     let click = emits(&props.on, Action::Select(Some(Selection::Record(id))));
     let selected = props.selection == Some(Selection::Record(id));
     let class = classes!("event", headline.then_some("headline"), selected.then_some("selected"));
-    html! { <li key={id.to_string()}><button {class} onclick={click}><time>{ at }</time><span>{ hinted(&text) }</span></button></li> }
+    html! { <li key={id.to_string()}><button {class} onclick={click}><time>{ at }</time><span>{ text }</span></button></li> }
 }
 
 fn close(props: &Props) -> Html {
@@ -137,7 +137,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
             <dl class="values">
                 { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
                 if up {
-                    { row(props.view.era(), html! { <b class="hued" data-hue={hue(status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
+                    { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue(status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
                     if props.view.runs().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
                     { row(inspect::LEADER, status.leader.map_or_else(|| inspect::UNKNOWN.to_owned(), |leader| leader.to_string())) }
                 }
@@ -360,7 +360,7 @@ fn of_entry(node: NodeId, index: LogIndex, props: &Props) -> Html {
             <h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }
             <p class="title">{ face::entry(entry).text }</p>
             <dl class="values">
-                { row(props.view.era(), html! { <b class="hued" data-hue={hue(entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
+                { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue(entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { row(inspect::ON, holds(&|_| true)) }
                 { row(inspect::DURABLE_ON, holds(&|other| other.durable >= index)) }
                 { row(inspect::COMMITTED_ON, holds(&|other| other.status.commit >= index)) }

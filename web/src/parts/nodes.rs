@@ -42,7 +42,7 @@ pub fn node(shape: &NodeShape, layout: &Layout, emphasis: Emphasis, on_click: Ca
     let id = shape.id;
     let (click, key) = pressed(Callback::from(move |()| on_click.emit(id)));
     let dots = !shape.votes.is_empty();
-    let number = glossary::number();
+    let number = glossary::number("term");
     let (standing, name) = (shape.standing(), shape.label());
     let class = classes!(
         "node",

@@ -391,7 +391,7 @@ pub fn hint_line(props: &HintProps) -> Html {
     match props.asks.clone() {
         Some(on) => {
             let open = Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(Some(Sheet::Lesson))));
-            html! { <button class="hint" data-testid="hint" onclick={open}>{ text }{ " ›" }</button> }
+            html! { <button class="hint" data-testid="hint" onclick={open}>{ quorumscope_figure::glossary::plain(&text) }{ " ›" }</button> }
         }
         None => html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> },
     }

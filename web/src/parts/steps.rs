@@ -60,15 +60,18 @@ fn told(step: &Step) -> String {
 /// Splits a text at its links. A time in brackets, such as `[1.7 s]`, links to that moment of the run.
 fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
     let mut pieces = Vec::new();
-    let mut rest = text;
-    while let Some((before, link)) = rest.split_once('[')
-        && let Some((time, after)) = link.split_once(']')
-        && let Ok(span) = read_span(&time.replace(' ', ""))
-    {
-        pieces.extend([(before, None), (time, Some(span.0 as f64))]);
-        rest = after;
+    let mut from = 0;
+    for (start, _) in text.match_indices('[') {
+        let link = &text[start + 1..];
+        if let Some((time, after)) = link.find(['[', ']']).map(|end| link.split_at(end))
+            && after.starts_with(']')
+            && let Ok(span) = read_span(&time.replace(' ', ""))
+        {
+            pieces.extend([(&text[from..start], None), (time, Some(span.0 as f64))]);
+            from = start + time.len() + 2;
+        }
     }
-    pieces.push((rest, None));
+    pieces.push((&text[from..], None));
     pieces
 }
 
@@ -85,6 +88,7 @@ mod tests {
             |text| pieces(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>();
         assert_eq!(times("At [1.7 s] it heals, before [4 s] not."), [("1.7 s", 1_700_000.0), ("4 s", 4_000_000.0)]);
         assert_eq!(times("It waits for 2 s at [n3]."), []);
+        assert_eq!(times("The [[leader]] crashes at [2 s]."), [("2 s", 2_000_000.0)]);
         assert_eq!(pieces("At [2 s].").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
     }
 

@@ -9,33 +9,33 @@ pub mod inspect {
     /// Row: role.
     pub const ROLE: &str = "role";
     /// Row: its threat level.
-    pub const THREAT: &str = "threat";
+    pub const THREAT: &str = "[[threat]]";
     /// Row: its conviction.
-    pub const CONVICTED: &str = "convicted";
+    pub const CONVICTED: &str = "[[convicted|evidence]]";
     /// Row: how it lies.
-    pub const LIES: &str = "lies";
+    pub const LIES: &str = "[[lies|Byzantine]]";
     /// Row: the conflict with other nodes' entries.
     pub const DIFFERS: &str = "differs";
     /// Row: which epoch it is in.
-    pub const EPOCH: &str = "epoch";
+    pub const EPOCH: &str = "[[epoch]]";
     /// Row: leader.
-    pub const LEADER: &str = "leader";
+    pub const LEADER: &str = "[[leader]]";
     /// Row: its part in the cluster.
     pub const PART: &str = "part";
     /// Row: the configuration in effect at the node.
     pub const MEMBERS: &str = "members";
     /// Row: a leader's rounds.
-    pub const ROUND: &str = "heartbeat";
+    pub const ROUND: &str = "[[heartbeat]]";
     /// Row: log.
-    pub const LOG: &str = "log";
+    pub const LOG: &str = "[[log]]";
     /// Row: what an edge subscribes to.
     pub const HOLDS: &str = "subscribes to";
     /// Row: what an edge got without its body.
     pub const LEFT_OUT: &str = "left out";
     /// Row: snapshot.
-    pub const SNAPSHOT: &str = "snapshot";
+    pub const SNAPSHOT: &str = "[[snapshot]]";
     /// Row: disk.
-    pub const DISK: &str = "disk";
+    pub const DISK: &str = "[[disk|durable]]";
     /// Row: starts.
     pub const STARTS: &str = "starts";
     /// No node.
@@ -85,9 +85,9 @@ pub mod inspect {
     /// Entry: where it is.
     pub const ON: &str = "on";
     /// Entry: durable on.
-    pub const DURABLE_ON: &str = "durable on";
+    pub const DURABLE_ON: &str = "[[durable]] on";
     /// Entry: known committed on.
-    pub const COMMITTED_ON: &str = "known committed on";
+    pub const COMMITTED_ON: &str = "known [[committed]] on";
     /// Closes the selection, a sheet or a notice.
     pub const CLOSE: &str = "Close";
 }
@@ -114,6 +114,12 @@ pub mod inspector {
     pub const LINK_CUT: &str = "Cut: nothing passes in this direction.";
     /// Nothing there.
     pub const NO_ENTRY: &str = "There is no entry here at this moment.";
+
+    /// The row of a term, view or ballot. The protocol's name for it is a term of the glossary.
+    #[must_use]
+    pub fn era(name: &str) -> String {
+        format!("[[{name}]]")
+    }
 
     /// A node's title.
     #[must_use]

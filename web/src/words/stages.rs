@@ -202,6 +202,7 @@ pub mod board {
 pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
+    use quorumscope_figure::glossary::literal;
     use quorumscope_lab::trace::face::{Conflict, Side};
 
     /// Whether hints name keyboard shortcuts.
@@ -246,7 +247,9 @@ pub mod hints {
     pub fn joint(members: &Membership) -> String {
         let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
         let (new, old) = (names(&members.voters), names(&members.outgoing));
-        format!("Joint: every decision takes a majority of {new}, and also a majority of {old}.")
+        format!(
+            "[[Joint|joint consensus]]: every decision takes a [[majority]] of {new}, and also a majority of {old}."
+        )
     }
 
     /// Nothing is there yet.
@@ -255,14 +258,15 @@ pub mod hints {
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
-        format!("An election is on. Press play{step} and watch the dots fill: each is a vote.")
+        format!("An [[election]] is on. Press play{step} and watch the dots fill: each is a vote.")
     }
     /// An election, during playback.
-    pub const ELECTION: &str = "An election is on. The dots are votes: full is granted, dashed is on its way.";
+    pub const ELECTION: &str = "An [[election]] is on. The dots are votes: full is granted, dashed is on its way.";
     /// No node leads, and an election is about to start.
-    pub const ELECTION_SOON: &str = "Nobody leads. The first timer to run out asks for votes.";
+    pub const ELECTION_SOON: &str = "Nobody leads. The first [[timer|election timeout]] to run out asks for votes.";
     /// After a crash, with no leader.
-    pub const NO_LEADER: &str = "Nobody leads now. The next timer to run out starts an election.";
+    pub const NO_LEADER: &str =
+        "Nobody leads now. The next [[timer|election timeout]] to run out starts an [[election]].";
     /// Why nothing can be decided, and what brings a stopped node back.
     #[must_use]
     pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
@@ -272,7 +276,9 @@ pub mod hints {
     /// The leader is paused, and the others do not know.
     #[must_use]
     pub fn leader_paused(leader: NodeId) -> String {
-        format!("{leader} is paused. To the others it looks crashed: the next timer to run out starts an election.")
+        format!(
+            "{leader} is paused. To the others it looks crashed: the next [[timer|election timeout]] to run out starts an [[election]]."
+        )
     }
     /// The live cluster is gone.
     pub const GONE: &str =
@@ -280,27 +286,26 @@ pub mod hints {
     /// The live cluster did not let the page in.
     pub const REFUSED: &str = "Nothing is connected, so there is nothing to see. Take the address that serve prints, or open the simulations.";
     /// Partitioned.
-    pub const PARTITIONED: &str =
-        "The cluster is split. Send a request to each side and see which can commit; then heal the links.";
+    pub const PARTITIONED: &str = "The cluster is [[split|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
     /// HotStuff, between two leaders.
     pub const IN_TURN: &str =
-        "Leaders take turns: the next one begins once it holds the votes of a quorum, or the timeouts of a quorum.";
+        "Leaders take turns: the next one begins once it holds the votes of a [[quorum]], or the timeouts of a quorum.";
 
     /// Some are in the new epoch, others on their way.
     #[must_use]
     pub fn epoch_begins(epoch: u64) -> String {
-        format!("Epoch {epoch} begins: each replica enters it once it holds the epoch's certificate.")
+        format!("[[Epoch]] {epoch} begins: each replica enters it once it holds the epoch's [[certificate]].")
     }
 
     /// A view change.
-    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the view up; once a quorum does, the next leader begins.";
+    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the [[view]] up; once a [[quorum]] does, the next leader begins.";
 
     /// A leader and client operations, in a Byzantine protocol.
     #[must_use]
     pub fn leader_and_liars(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
-        format!("{node} leads. Select it and make it Byzantine, or crash it{k}: which of the two costs more?")
+        format!("{node} leads. Select it and make it [[Byzantine]], or crash it{k}: which of the two costs more?")
     }
 
     /// A leader that lies already.
@@ -325,7 +330,7 @@ pub mod hints {
     #[must_use]
     pub fn first(node: NodeId, device: Device) -> String {
         let space = device.keys(" or Space");
-        format!("{node}'s timer is about to run out. Press ▶{space} and watch it ask for votes.")
+        format!("{node}'s [[timer|election timeout]] is about to run out. Press ▶{space} and watch it ask for votes.")
     }
 
     /// A leader, and no client request yet.
@@ -333,7 +338,9 @@ pub mod hints {
     pub fn leader(node: NodeId, device: Device) -> String {
         let p = device.keys(" (P)");
         let k = device.keys(" (K)");
-        format!("{node} leads. Send a request{p} and follow it into the logs, or select {node} and crash it{k}.")
+        format!(
+            "{node} leads. Send a request{p} and follow it into the [[logs|log]], or select {node} and crash it{k}."
+        )
     }
 
     /// A leader, and operations.
@@ -341,7 +348,7 @@ pub mod hints {
     pub fn leader_and_clients(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         let x = device.keys(" (X)");
-        format!("{node} leads. Crash it{k}, or draw a partition{x} that leaves it with a minority.")
+        format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
     }
 
     /// A leader of a live cluster.
@@ -355,7 +362,11 @@ pub mod hints {
     #[must_use]
     pub fn leader_and_stopped(leader: NodeId, stopped: Stopped, device: Device) -> String {
         let Stopped { node, .. } = stopped;
-        format!("{leader} leads and {node} {}. {} and watch its log catch up.", stopped.state(), stopped.remedy(device))
+        format!(
+            "{leader} leads and {node} {}. {} and watch its [[log]] catch up.",
+            stopped.state(),
+            stopped.remedy(device)
+        )
     }
 
     /// `n3, n4 and n5`.
@@ -379,7 +390,7 @@ pub mod hints {
             } else {
                 format!("Entry {} differs: {sides}.", conflict.index.0)
             };
-            return format!("{property} is broken. {differ}");
+            return format!("{property} is broken. {}", literal(&differ));
         }
         if now {
             return format!(

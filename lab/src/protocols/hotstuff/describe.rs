@@ -9,37 +9,41 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const ROTATE: Basis =
-    Basis("Every view has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
+    Basis("Every [[view]] has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
 const CHAIN: Basis = Basis(
-    "Each block carries the certificate of its parent: one vote serves three phases of three blocks.",
+    "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",
     "HotStuff §5",
 );
 const VOTE: Basis = Basis(
-    "A replica votes once a view, and only for what its lock allows, so that no two blocks of a view get a \
+    "A replica votes once a [[view]], and only for what its [[lock|locked]] allows, so that no two blocks of a view get a \
      certificate.",
     "HotStuff §5, Algorithm 1",
 );
 const LOCK: Basis = Basis(
-    "A replica locks on a certified block with a certified child. Only a later certificate lets it leave that branch.",
+    "A replica [[locks|locked]] on a certified [[block]] with a certified child. Only a later certificate lets it leave that branch.",
     "HotStuff §5, Algorithm 1",
 );
-const ONE_VOTE: Basis = Basis("Two votes in one view could certify two blocks.", "HotStuff §5, Algorithm 1");
+const ONE_VOTE: Basis = Basis("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
 const LOG_TIME: Basis =
     Basis("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
 const BOUNDED: Basis =
     Basis("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
-const CERTIFICATE: Basis =
-    Basis("While at most f lie, two quorums share an honest replica, and that one votes once a view.", "HotStuff §4.2");
+const CERTIFICATE: Basis = Basis(
+    "While at most f lie, two [[quorums|quorum]] share an honest replica, and that one votes once a view.",
+    "HotStuff §4.2",
+);
 pub(crate) const COMMIT: Basis = Basis(
-    "Three certified blocks in consecutive views lock a quorum, so no other branch can be certified.",
+    "[[Three certified blocks|three-chain]] in consecutive views lock a quorum, so no other branch can be certified.",
     "HotStuff §5, Theorem 2",
 );
 const CONSECUTIVE: Basis =
     Basis("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
-const TIMEOUT: Basis =
-    Basis("A quorum gives up a view that makes no progress. The timeout doubles, up to a bound.", "DiemBFT v4 §3.3");
+const TIMEOUT: Basis = Basis(
+    "A [[quorum]] gives up a [[view]] that makes no progress. The timeout doubles, up to a bound.",
+    "DiemBFT v4 §3.3",
+);
 const LAST_VOTE: Basis = Basis(
-    "A timeout carries its sender's last vote and highest certificate, so a silent leader loses no votes.",
+    "A timeout carries its sender's last vote and [[highest certificate]], so a silent leader loses no votes.",
     "DiemBFT v4 §3.3",
 );
 const FETCH: Basis = Basis("A certificate proves that honest replicas have the block, so others can fetch it.", "");

@@ -17,11 +17,11 @@ use crate::trace::timeline::MarkKind;
 const ONE_HISTORY: Basis =
     Basis("A follower accepts one history in a term, whatever a lying leader sends later.", "Hybrid, 1");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two quorums share an honest replica: no other history is prepared in that term.",
+    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other history is prepared in that term.",
     "Hybrid, 1",
 );
 const COMMITTED: Basis = Basis(
-    "A quorum holds the prepare certificate, so every quorum of votes shows it, or a higher one that continues it.",
+    "A [[quorum]] holds the prepare [[certificate]], so every quorum of votes shows it, or a higher one that continues it.",
     "Hybrid, 1",
 );
 const WISH: Basis =
@@ -46,7 +46,7 @@ const SWITCHED: Basis = Basis(
     "Hybrid, 4; Abstract §4",
 );
 const RETURNED: Basis = Basis(
-    "A quorum saw no threat for long enough, so PBFT ended. The two rounds restart from its signed final state.",
+    "A quorum saw no [[threat]] for long enough, so PBFT ended. The two rounds restart from its signed final state.",
     "Hybrid, 5",
 );
 const CHECKPOINT: Basis = Basis(shared::CHECKPOINT.0, "Hybrid, 6");

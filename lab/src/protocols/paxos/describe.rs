@@ -9,16 +9,18 @@ use crate::trace::describe::{Basis, Description, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::Answer;
 
-const PREPARE: Basis = Basis("A proposer first asks a majority which values may be chosen already.", "Paxos §2.2");
-const PROMISE: Basis = Basis("An acceptor accepts no ballot below its promise.", "Paxos §2.2");
+const PREPARE: Basis =
+    Basis("A [[proposer]] first asks a [[majority]] which values may be [[chosen]] already.", "Paxos §2.2");
+const PROMISE: Basis = Basis("An [[acceptor]] accepts no [[ballot]] below its [[promise]].", "Paxos §2.2");
 pub(super) const ADOPT: Basis =
-    Basis("If a value is chosen, the highest ballot that a majority reports has that value.", "Paxos §2.2");
+    Basis("If a value is [[chosen]], the highest [[ballot]] that a majority reports has that value.", "Paxos §2.2");
 pub(super) const CHOSEN: Basis =
-    Basis("A value is chosen once a majority has accepted it in one ballot.", "Paxos §2.2");
-const LEARN: Basis = Basis("An acceptor cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
-const LEADER: Basis = Basis("Progress needs a single proposer. Safety does not.", "Paxos §2.4");
-const STABLE: Basis = Basis("One phase 1 covers all later instances.", "Paxos §3");
-const ORDER: Basis = Basis("Replicas execute instances in order, so each instance needs a value.", "Paxos §3");
+    Basis("A value is [[chosen]] once a [[majority]] has [[accepted]] it in one ballot.", "Paxos §2.2");
+const LEARN: Basis = Basis("An [[acceptor]] cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
+const LEADER: Basis = Basis("Progress needs a single [[proposer]]. [[Safety]] does not.", "Paxos §2.4");
+const STABLE: Basis = Basis("One phase 1 covers all later [[instances|instance]].", "Paxos §3");
+const ORDER: Basis =
+    Basis("Replicas execute [[instances|instance]] in order, so each instance needs a value.", "Paxos §3");
 const WINDOW: Basis = Basis("A change of members takes effect one window after its own instance.", "Paxos §3");
 const READ: Basis = Basis("A leader reads only after it has ruled out values that other ballots chose.", "Paxos §3");
 pub(super) const SNAPSHOT: Basis =

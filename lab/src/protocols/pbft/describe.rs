@@ -10,36 +10,38 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const RELAY: Basis =
-    Basis("A replica that holds a request makes the primary order it, or replaces the primary.", "PBFT §4.1");
-const ORDER: Basis =
-    Basis("The primary orders requests; the backups check that each sequence number gets only one batch.", "PBFT §4.2");
+    Basis("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
+const ORDER: Basis = Basis(
+    "The [[primary]] orders requests; the [[backups|backup]] check that each [[sequence number]] gets only one [[batch]].",
+    "PBFT §4.2",
+);
 const ONE_DIGEST: Basis = Basis(
-    "A replica accepts one digest for a sequence number in a view, whatever a lying primary sends later.",
+    "A replica accepts one [[digest]] for a [[sequence number]] in a [[view]], whatever a lying primary sends later.",
     "PBFT §4.2",
 );
 const LOG_TIME: Basis =
     Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two quorums share an honest replica: no other batch is prepared at that number in that view.",
+    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other batch is [[prepared]] at that number in that view.",
     "PBFT §4.2",
 );
 pub(crate) const COMMITTED: Basis = Basis(
-    "A quorum has the proof that it is prepared: while at most f lie, every later view finds it and orders it there \
+    "A [[quorum]] has the proof that it is [[prepared]]: while at most f lie, every later view finds it and orders it there \
      again.",
     "PBFT §4.2",
 );
 const EXECUTED: Basis =
-    Basis("Every honest replica executes batches in the order of their sequence numbers.", "PBFT §4.2");
+    Basis("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
 const TIMER: Basis = Basis(
-    "A primary that does not order a request in time is replaced; the time doubles with each attempt.",
+    "A [[primary]] that does not order a request in time is replaced; the time doubles with each attempt.",
     "PBFT §4.5.2",
 );
 const VIEW_CHANGE: Basis =
-    Basis("A view change proves what its sender has prepared, so no committed batch is lost.", "PBFT §4.4");
+    Basis("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
 const JOIN: Basis = Basis("One of f+1 replicas is honest, so a timer has really expired.", "PBFT §4.5.2");
-const NEW_VIEW: Basis = Basis("Every replica can recompute a new view from its view changes.", "PBFT §4.4");
+const NEW_VIEW: Basis = Basis("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Basis =
-    Basis("A state that matches the checkpoint's hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+    Basis("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
 
 const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view \
                           {view} from {have} of {of} replicas ({by}), and {needed} are a quorum.";

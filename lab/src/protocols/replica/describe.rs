@@ -13,27 +13,27 @@ use crate::trace::operator::Answer;
 
 pub(crate) const MANUAL: &str = "docs/byzantine.md";
 pub(crate) const CHECKPOINT: Basis =
-    Basis("A state that a quorum has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
+    Basis("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
 pub(crate) const RETRY: Basis = Basis("Messages get lost, so a waiting replica asks for what it lacks.", "");
 pub(crate) const OPERATOR: Basis =
     Basis("Only the operator's key changes the voters: otherwise a liar could replace the honest ones.", MANUAL);
-const ONE_EPOCH: Basis = Basis("A reconfiguration names its epoch, so a late copy has no effect.", MANUAL);
+const ONE_EPOCH: Basis = Basis("A reconfiguration names its [[epoch]], so a late copy has no effect.", MANUAL);
 const END: Basis = Basis(
-    "The first ordered reconfiguration ends the epoch. All honest replicas stop there, in the same state.",
+    "The first ordered reconfiguration ends the [[epoch]]. All honest replicas stop there, in the same state.",
     MANUAL,
 );
 const CERTIFICATE: Basis = Basis(
-    "A quorum of the old voters signs the final state and the new voters. That certificate links the epochs.",
+    "A quorum of the old voters signs the final state and the new voters. That [[certificate]] links the [[epochs|epoch]].",
     MANUAL,
 );
 const ROOT: Basis =
-    Basis("An epoch starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
+    Basis("An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
 const BEHIND: Basis = Basis(
     "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
     MANUAL,
 );
 const EQUIVOCATION: &str =
-    "Two conflicting statements signed with one key prove a lie. Every receiver verifies them again.";
+    "Two [[conflicting statements|equivocation]] signed with one key prove a lie. Every receiver verifies them again.";
 const CONVICTION: &str =
     "A conviction is ordered like a request, verified by each replica, and kept in the replicated state.";
 

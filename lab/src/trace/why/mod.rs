@@ -31,7 +31,7 @@ pub const MAX_LINKS: usize = 64;
 pub struct Explanation {
     /// The event as a sentence, with the values that decided it.
     pub sentence: String,
-    /// The purpose of the rule behind it; empty if there is none.
+    /// The purpose of the rule behind it; empty if there is none. It marks terms of the glossary in double brackets.
     pub principle: &'static str,
     /// The values that decided, each under its name.
     pub values: Vec<(&'static str, String)>,

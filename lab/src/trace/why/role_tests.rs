@@ -243,7 +243,7 @@ fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
     let record = record(1, 1, started);
     let of = |protocol| {
         let why = explain(&record, protocol, |_| None);
-        assert_eq!(why.sentence, "n1 started; this is start 2 from its store.");
+        assert_eq!(why.sentence, "n1 restarted with what it had stored on disk.");
         assert!(why.rules.iter().all(|rule| rule.starts_with(protocol.name())) && !why.rules.is_empty());
         (why.principle, why.paper)
     };
@@ -260,7 +260,7 @@ fn what_survives_a_restart_is_told_in_the_words_of_the_protocol() {
         ]
     );
     for (words, (principle, _)) in
-        ["Term, vote and log", "pre-prepares", "the lock", "stop statements"].iter().zip(told)
+        ["vote and [[log]] survive", "pre-prepares", "the lock", "stop statements"].iter().zip(told)
     {
         assert!(principle.contains(words), "{principle}");
     }

@@ -112,6 +112,7 @@ fn run(look: Look, turns: u32, serve: fn() -> Server, test: impl AsyncFnOnce(&Pa
         let outcome = guarded(async {
             page.prepare().await;
             test(&page, &server).await;
+            page.seen().await;
         })
         .await;
         let complaints = match &outcome {

@@ -44,6 +44,7 @@ const SEE: &str = r#"
         end: +(slider?.getAttribute('aria-valuemax') ?? 0),
         playing: document.querySelector('.app.playing') !== null,
         notices: all('[data-testid="notice"]').map(notice => ({ text: notice.textContent, bad: notice.classList.contains('bad') })),
+        leak: document.querySelector('.app')?.outerHTML.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0] ?? null,
         help: document.querySelector('[data-testid="help"]') !== null,
         theme: document.documentElement.dataset.theme,
         focus: document.activeElement?.dataset.testid ?? document.activeElement?.id ?? "",
@@ -64,6 +65,8 @@ pub struct Seen {
     pub end: f64,
     pub playing: bool,
     pub notices: Vec<Notice>,
+    /// The first glossary mark that has kept its brackets.
+    leak: Option<String>,
     pub help: bool,
     pub theme: String,
     pub focus: String,
@@ -212,9 +215,11 @@ impl Page {
         }
     }
 
-    /// What is shown now.
+    /// What is shown now. No glossary mark may show its brackets, in a text or in an attribute.
     pub async fn seen(&self) -> Seen {
-        self.read(SEE).await
+        let seen: Seen = self.read(SEE).await;
+        assert_eq!(seen.leak, None, "a glossary mark is shown");
+        seen
     }
 
     /// What a script finds in the page.

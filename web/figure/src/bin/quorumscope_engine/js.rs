@@ -29,7 +29,7 @@ impl Figure {
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
         object(&[
             ("name", scenario.name.as_str().into()),
-            ("about", scenario.about.as_str().into()),
+            ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
             ("start", millis(script.start).into()),
