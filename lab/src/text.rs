@@ -43,7 +43,7 @@ macro_rules! displayed {
         })+
     };
 }
-displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Sequence, Hash256, Digest, Wall);
+displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, Wall);
 
 impl<T: Value + ?Sized> Value for &T {
     fn text(&self) -> String {
@@ -64,6 +64,12 @@ impl<T: Value> Value for Option<T> {
 }
 
 impl Value for Term {
+    fn text(&self) -> String {
+        self.0.text()
+    }
+}
+
+impl Value for Sequence {
     fn text(&self) -> String {
         self.0.text()
     }

@@ -118,7 +118,12 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
             };
             // An unknown room and a wrong token get the same answer, so that callers cannot discover rooms.
             let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
-            let refused = || Some(Code::NotAdmitted.with("room and token do not fit; open the URL that serve printed"));
+            let refused =
+                || {
+                    Some(Code::NotAdmitted.with(
+                        "the token is wrong, or is from an earlier start of serve; open the link that serve printed",
+                    ))
+                };
             room.map(|room| (hello, room)).ok_or_else(refused)
         }
         Ok(_) => Err(late()),

@@ -7,7 +7,7 @@
 //!
 //! One connection cannot harm the others:
 //! - Every queue is bounded. The relay disconnects a node or host that stops reading. A slow observer loses its backlog
-//!   and resumes after a gap (`stream`).
+//!   and resumes after a gap (`stream`). The past that a late observer gets is bounded too (`chronicle`).
 //! - Each role has a maximum frame size and rate (`limits`).
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
 //! - The relay refuses foreign origins and host names (`guard`).
@@ -16,6 +16,7 @@
 //! Read `room` next.
 
 mod built_in;
+mod chronicle;
 mod connection;
 mod embedding;
 mod guard;

@@ -235,9 +235,13 @@ impl Room {
                 state.begin_round();
                 Vec::new()
             }
+            Next::Past(part) => {
+                let marks = state.start_marks(part.at, new, part.missing);
+                marks.into_iter().chain(part.frames()).collect()
+            }
             Next::Start { at, missing } => {
                 let mut frames: Vec<Bytes> = Vec::new();
-                frames.extend(state.start_marks(at, new, missing));
+                frames.extend(state.start_marks(at, false, missing));
                 if let Next::Records(batch) = state.stream.next(&mut cursor, Instant::now()) {
                     frames.push(batch.finish(state.now()));
                 }
@@ -378,7 +382,7 @@ impl State {
             Item::Record(mut record) => {
                 record.at = self.stream.time_of(record.at);
                 self.settle_message(&record);
-                self.stream.push(record.at, Batch::encode(&record));
+                self.stream.push(&record);
             }
             Item::Round(round) => self.stream.answered(role, round, Instant::now()),
             Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
@@ -397,7 +401,7 @@ impl State {
     fn append_own(&mut self, node: Option<NodeId>, body: Body) {
         let at = self.stream.time_of(self.now());
         let record = self.own_record(at, node, body);
-        self.stream.push(at, record);
+        self.stream.push(&record);
     }
 
     /// A message that has arrived, or is lost, is not on its way any more.
@@ -433,18 +437,18 @@ impl State {
                 clients: cluster.clients.clone(),
                 seed: None,
             };
-            marks.push(&self.own_record(at, None, Body::Began(began)));
+            marks.push(&Batch::encode(&self.own_record(at, None, Body::Began(began))));
         }
         if missing > 0 {
-            marks.push(&self.own_record(at, None, Body::Gap { missing: Some(missing) }));
+            marks.push(&Batch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
         }
         (!marks.is_empty()).then(|| marks.finish(at))
     }
 
-    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Bytes {
+    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
         self.own_records += 1;
         let id = RecordId { origin: RELAY, sequence: self.own_records };
-        Batch::encode(&Record { id, cause: None, at, node, mono: Mono(0), body })
+        Record { id, cause: None, at, node, mono: Mono(0), body }
     }
 }
 

@@ -6,16 +6,17 @@
 //! A record means little without what went before. The relay therefore asks all
 //! nodes for their state in *rounds*; the position where a round was asked for
 //! is a *point* from which the stream can be read once all have answered. A
-//! late joiner starts at the oldest point in the ring, a slow observer at the
-//! newest.
+//! late joiner reads the `chronicle` and then the ring from its oldest point. A
+//! slow observer starts over at the newest.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;
 
-use bytes::Bytes;
+use quorumscope_core::record::Record;
 use quorumscope_core::types::{Span, Time};
 use quorumscope_core::wire::{Batch, Role};
 
+use crate::chronicle::{Chronicle, Entry, Kind};
 use crate::limits::ROUND_WITHIN;
 
 /// Records that a room remembers: about a minute of three idle nodes.
@@ -33,7 +34,7 @@ const CLOCKS_DIFFER: Span = Span::from_secs(1);
 /// The records of a room.
 #[derive(Debug)]
 pub(crate) struct Stream {
-    records: VecDeque<(Time, Bytes)>,
+    records: VecDeque<Entry>,
     bytes: usize,
     /// Position of the first remembered record.
     first: u64,
@@ -43,6 +44,7 @@ pub(crate) struct Stream {
     rounds: u64,
     /// Position where the last round began.
     last_round: u64,
+    chronicle: Chronicle,
 }
 
 /// A request for the state of all.
@@ -59,6 +61,10 @@ struct Round {
 pub(crate) enum Cursor {
     /// Has just joined.
     New,
+    /// Next reads the chronicle from this position.
+    Recalls(u64),
+    /// Next reads this position, and may lag for as long as the ring holds it.
+    CatchesUp(u64),
     /// Next reads this position.
     At(u64),
     /// Waits for a point after this position, to start over there.
@@ -84,6 +90,8 @@ pub(crate) enum Next {
         /// Records that the observer does not get.
         missing: u64,
     },
+    /// A part of the chronicle, after a gap if records are missing.
+    Past(crate::chronicle::Part),
     /// These.
     Records(Batch),
 }
@@ -99,28 +107,40 @@ impl Stream {
             round: None,
             rounds: 0,
             last_round: 0,
+            chronicle: Chronicle::default(),
         }
     }
 
     /// The stream time for a record of time `at`. Members use their own clocks, so close times can arrive out of order.
     /// Lookups by time need them sorted.
     pub(crate) fn time_of(&self, at: Time) -> Time {
-        let last = self.records.back().map_or(at, |(last, _)| *last);
+        let last = self.records.back().map_or(at, |last| last.at);
         if last - at < CLOCKS_DIFFER { at.max(last) } else { at }
     }
 
     /// Appends a record; the oldest go where the ring is full.
-    pub(crate) fn push(&mut self, at: Time, record: Bytes) {
-        self.bytes += record.len();
-        self.records.push_back((at, record));
+    pub(crate) fn push(&mut self, record: &Record) {
+        let (bytes, kind) = (Batch::encode(record), self.chronicle.kind_of(record));
+        self.bytes += bytes.len();
+        self.records.push_back(Entry { position: self.end(), at: record.at, kind, bytes });
         while self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES {
-            let Some((_, oldest)) = self.records.pop_front() else { break };
-            self.bytes -= oldest.len();
+            if self.points.front() == Some(&self.first) {
+                self.close_chapter();
+            }
+            let Some(oldest) = self.records.pop_front() else { break };
+            self.bytes -= oldest.bytes.len();
             self.first += 1;
         }
-        while self.points.front().is_some_and(|point| *point < self.first) {
-            self.points.pop_front();
-        }
+    }
+
+    /// Gives the chronicle the records from the oldest point to the next, before the ring forgets the first of them.
+    fn close_chapter(&mut self) {
+        self.points.retain(|point| *point > self.first);
+        let pending = self.round.as_ref().map(|round| round.position).filter(|position| *position > self.first);
+        let end = self.points.front().copied().or(pending).unwrap_or(self.end());
+        let turns: Vec<Time> =
+            self.records.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
+        self.chronicle.add(self.records.iter().take_while(|entry| entry.position < end), &turns);
     }
 
     fn end(&self) -> u64 {
@@ -180,10 +200,22 @@ impl Stream {
     pub(crate) fn next(&mut self, cursor: &mut Cursor, now: Instant) -> Next {
         self.settle_round(now);
         match *cursor {
-            Cursor::New => match self.points.front().copied() {
-                Some(point) => self.start(cursor, 0, point),
-                None => Next::NeedsRound,
-            },
+            Cursor::New | Cursor::Recalls(_) => {
+                let from = if let Cursor::Recalls(from) = *cursor { from } else { 0 };
+                let Some(point) = self.points.front().copied() else { return Next::NeedsRound };
+                let part = self.chronicle.read(from, point, self.time_at(point));
+                *cursor = if part.next < point { Cursor::Recalls(part.next) } else { Cursor::CatchesUp(part.next) };
+                Next::Past(part)
+            }
+            Cursor::CatchesUp(position) if position >= self.first && self.end() - position > MAX_LAG / 2 => {
+                let (next, position) = self.read(position);
+                *cursor = Cursor::CatchesUp(position);
+                next
+            }
+            Cursor::CatchesUp(position) => {
+                *cursor = Cursor::At(position);
+                self.next(cursor, now)
+            }
             Cursor::StartsOver { from, after } => match self.points.back().copied() {
                 Some(point) if point >= after => self.start(cursor, from, point),
                 Some(_) | None => Next::NeedsRound,
@@ -194,32 +226,40 @@ impl Stream {
                 *cursor = Cursor::StartsOver { from: position, after };
                 self.next(cursor, now)
             }
-            Cursor::At(position) => self.read(cursor, position),
+            Cursor::At(position) => {
+                let (next, position) = self.read(position);
+                *cursor = Cursor::At(position);
+                next
+            }
         }
     }
 
     /// Makes the observer start over at a state that is asked for now.
     pub(crate) fn start_over(&self, cursor: &mut Cursor) {
-        if let Cursor::At(from) = *cursor {
+        if let Cursor::At(from) | Cursor::CatchesUp(from) | Cursor::Recalls(from) = *cursor {
             *cursor = Cursor::StartsOver { from, after: self.end() };
         }
     }
 
     fn start(&self, cursor: &mut Cursor, from: u64, point: u64) -> Next {
         *cursor = Cursor::At(point);
-        let at = self.record_at(point).or_else(|| self.records.back()).map_or(Time(0), |(at, _)| *at);
-        Next::Start { at, missing: point.saturating_sub(from) }
+        Next::Start { at: self.time_at(point), missing: point.saturating_sub(from) }
     }
 
-    fn record_at(&self, position: u64) -> Option<&(Time, Bytes)> {
+    fn time_at(&self, point: u64) -> Time {
+        self.record_at(point).or_else(|| self.records.back()).map_or(Time(0), |entry| entry.at)
+    }
+
+    fn record_at(&self, position: u64) -> Option<&Entry> {
         self.records.get(usize::try_from(position.checked_sub(self.first)?).ok()?)
     }
 
-    fn read(&self, cursor: &mut Cursor, from: u64) -> Next {
+    /// The records from a position that fit into one frame, and the position after them.
+    fn read(&self, from: u64) -> (Next, u64) {
         let mut batch = Batch::default();
         let mut position = from;
-        while let Some((_, record)) = self.record_at(position) {
-            if !batch.push(record) {
+        while let Some(entry) = self.record_at(position) {
+            if !batch.push(&entry.bytes) {
                 if batch.is_empty() {
                     // Larger than any frame: it came in a frame of that size beside other fields.
                     position += 1;
@@ -228,26 +268,27 @@ impl Stream {
             }
             position += 1;
         }
-        *cursor = Cursor::At(position);
-        if batch.is_empty() { Next::Nothing } else { Next::Records(batch) }
+        (if batch.is_empty() { Next::Nothing } else { Next::Records(batch) }, position)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::record::{Body, Record};
+    use quorumscope_core::record::Body;
     use quorumscope_core::types::{Mono, NodeId, RecordId};
     use quorumscope_core::wire::Frame;
     use std::time::Duration;
 
+    fn record(stream: &mut Stream, at: Time, body: Body) {
+        let id = RecordId { origin: NodeId(1), sequence: stream.end() + 1 };
+        stream.push(&Record { id, cause: None, at, node: Some(NodeId(1)), mono: Mono(0), body });
+    }
+
+    /// Appends routine records, a millisecond apart.
     fn push(stream: &mut Stream, count: u64) {
         for _ in 0..count {
-            let at = Time(stream.end());
-            let id = RecordId { origin: NodeId(1), sequence: stream.end() + 1 };
-            let body = Body::DeadlineReached;
-            let record = Record { id, cause: None, at, node: Some(NodeId(1)), mono: Mono(0), body };
-            stream.push(at, Batch::encode(&record));
+            record(stream, Time(stream.end() * 1_000), Body::DeadlineReached);
         }
     }
 
@@ -266,7 +307,7 @@ mod tests {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut cursor = Cursor::New;
         push(&mut stream, 2);
-        assert!(matches!(stream.next(&mut cursor, now), Next::Start { missing: 0, .. }));
+        assert!(matches!(stream.next(&mut cursor, now), Next::Past(part) if part.missing == 0));
         assert_eq!(sequences(stream.next(&mut cursor, now)), [1, 2]);
         assert!(matches!(stream.next(&mut cursor, now), Next::Nothing));
         push(&mut stream, 1);
@@ -276,7 +317,7 @@ mod tests {
     #[test]
     fn times_that_hardly_differ_come_in_order() {
         let mut stream = Stream::new();
-        stream.push(Time(5_000_000), Bytes::new());
+        record(&mut stream, Time(5_000_000), Body::Paused);
         assert_eq!(stream.time_of(Time(4_999_000)), Time(5_000_000));
         assert_eq!(stream.time_of(Time(5_000_001)), Time(5_000_001));
         assert_eq!(stream.time_of(Time(3_000_000)), Time(3_000_000), "another machine's clock is not hidden");
@@ -294,8 +335,40 @@ mod tests {
         push(&mut stream, MAX_RECORDS as u64 - 1);
         assert_eq!(stream.records.len(), MAX_RECORDS);
         let mut late = Cursor::New;
-        let Next::Start { missing, .. } = stream.next(&mut late, now) else { panic!("a point is left") };
-        assert_eq!(missing, MAX_RECORDS as u64 / 2 + 1);
+        let Next::Past(part) = stream.next(&mut late, now) else { panic!("a point is left") };
+        assert_eq!(part.missing, MAX_RECORDS as u64 / 2 + 1);
+        assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "it lags, and loses nothing");
+    }
+
+    #[test]
+    fn a_late_joiner_gets_an_old_fault_at_its_time_and_every_other_record_or_its_count() {
+        let (mut stream, now) = (Stream::new(), Instant::now());
+        let fault = 20_000;
+        while stream.end() < 3 * MAX_RECORDS as u64 {
+            if stream.end() == fault {
+                record(&mut stream, Time(fault * 1_000), Body::Paused);
+            }
+            push(&mut stream, 1);
+            if stream.wants_round() {
+                stream.begin_round(BTreeSet::new(), now);
+            }
+        }
+        assert!(stream.first > fault);
+        let (mut late, mut past, mut counted) = (Cursor::New, Vec::new(), 0);
+        loop {
+            match stream.next(&mut late, now) {
+                Next::Past(part) => {
+                    counted += part.missing + part.records.len() as u64;
+                    past.extend(part.records);
+                }
+                Next::Nothing => break,
+                next => counted += sequences(next).len() as u64,
+            }
+        }
+        assert_eq!(counted, stream.end());
+        let turns: Vec<Time> = past.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
+        assert_eq!(turns, [Time(fault * 1_000)]);
+        assert_eq!(past.len(), 1_501, "a second before it, and half a second after");
     }
 
     #[test]

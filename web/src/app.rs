@@ -228,6 +228,9 @@ impl Component for App {
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
+        if self.model.is_outside() {
+            return self.door();
+        }
         let model = &self.model;
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");

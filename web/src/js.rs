@@ -16,6 +16,7 @@ use yew::Callback;
 
 pub mod files;
 pub mod focus;
+pub mod tab;
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;

@@ -61,10 +61,10 @@ const DOINGS = {
   "clean up": ({ from }) => `n${from} deletes its copy.`,
 };
 const OUTCOMES = {
-  done: ({ to }, first, last) => `n${to} serves it. All steps took ${last - first} ms.`,
-  aborted: ({ from }) => `The move was aborted, and n${from} goes on in a new epoch.`,
-  refuted: ({ from }) => `n${from} has refuted the suspicion and keeps the agent.`,
-  lost: ({ from }) => `n${from} was lost during the move.`,
+  done: ({ to }, first, last) => `n${to} took over at ${seconds(last)}. All steps took ${last - first} ms.`,
+  aborted: ({ from }, _, last) => `The move was aborted at ${seconds(last)}, and n${from} went on in a new epoch.`,
+  refuted: ({ from }, _, last) => `n${from} refuted the suspicion at ${seconds(last)} and kept the agent.`,
+  lost: ({ from }, _, last) => `n${from} was lost during the move, at ${seconds(last)}.`,
 };
 
 /** The procedure of the selected agent, or else the first that is under way, or else the one that ended last. */
@@ -221,7 +221,7 @@ function reasons(why, holder) {
   if (!why.here) return "";
   const moved = why.moved.length > 0 && html`<div class="why" id="why-moved"><h2>Why did it move?</h2><ol class="entries">${why.moved.map(entry)}</ol></div>`;
   return html`<div class="why" id="why-here"><h2>${holder ? "Why is it here?" : "Why has it no host?"}</h2>
-    <p>${sentence(why.here.text)}.</p>${why.judgement && judgement(why.judgement)}</div>${moved}`;
+    <p>${sentence(why.here.text)}.</p><p class="cite"><time>at ${seconds(why.here.time)}</time></p>${why.judgement && judgement(why.judgement)}</div>${moved}`;
 }
 
 function judgement({ scores, others, filtered }) {

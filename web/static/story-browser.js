@@ -1,5 +1,5 @@
 // The browser interface of story.html: files, the worker, a live story, keys and timers. It holds no user-facing text.
-import { MAX_FILES, collect, forget, handed, isTrace, named } from "./story-files.js";
+import { MAX_FILES, collect, forget, isTrace, keep, kept, named, replaced } from "./story-files.js";
 
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);
 /** The pause between two requests for a live story. */
@@ -48,7 +48,8 @@ export function cancel() {
   return () => mine === turn;
 }
 
-async function open(found, earlier = []) {
+/** Shows the story of some files. `isKept` says that the browser holds a copy of them already. */
+async function open(found, earlier = [], isKept = false) {
   const isCurrent = cancel();
   if (location.hash) history.replaceState(null, "", location.pathname);
   try {
@@ -63,7 +64,11 @@ async function open(found, earlier = []) {
       page.progress(0, total);
       const story = await read(files, (done) => page.progress(done, total));
       if (!isCurrent()) return;
-      if (page.show(story, false, false)) shown = files;
+      if (page.show(story, false, false)) {
+        shown = files;
+        const isShown = () => shown === files;
+        Promise.resolve(isKept || keep(files, isShown)).then((holds) => isShown() && page.kept(holds));
+      }
     }
     if (traces.includes(true)) page.trace(given[traces.indexOf(true)].name);
   } catch (error) {
@@ -100,12 +105,16 @@ async function follow(address) {
   }
 }
 
-async function openHanded() {
-  history.replaceState(null, "", location.pathname);
-  const files = await handed();
-  if (!files) return page.not_handed();
-  await open(files);
-  await forget();
+/** Opens the files of the last visit, or those that the laboratory has handed over. */
+async function openKept() {
+  const [isHanded, before] = [location.search === "?dropped", turn];
+  if (isHanded) history.replaceState(null, "", location.pathname);
+  const found = await kept();
+  if (turn !== before) return;
+  if (!found) return isHanded && page.not_handed();
+  await open(found.files, [], found.isCopy);
+  // Files without a story leave no button to forget them.
+  if (shown.length === 0) await forget();
 }
 
 function onDrop(event) {
@@ -130,10 +139,13 @@ export function connect(running, compiled) {
   addEventListener("drop", onDrop);
   addEventListener("keydown", onKey);
   addEventListener("hashchange", followHash);
-  if (location.search === "?dropped") return openHanded();
-  // A tab that closed while it read may have left its files in the storage.
-  forget();
-  followHash();
+  replaced.onmessage = () => location.hash || page.kept(false);
+  if (!followHash()) openKept();
+}
+
+/** Removes the story's files from the browser's storage. The story stays on the page. */
+export function forgetFiles() {
+  forget().then(() => page.kept(false));
 }
 
 export function openChosen({ target }, add) {
@@ -152,7 +164,9 @@ export function tickEvery(periodMs) {
   if (periodMs > 0) ticker = setInterval(() => page.tick(), periodMs);
 }
 
-const sizes = globalThis.ResizeObserver && new ResizeObserver(([{ contentRect }]) => page.resize(contentRect.width));
+// Drawing changes the observed element's height. Within the callback, that would be a loop of notifications.
+const onResize = ([{ contentRect }]) => requestAnimationFrame(() => page.resize(contentRect.width));
+const sizes = globalThis.ResizeObserver && new ResizeObserver(onResize);
 
 /** Tells the page this element's width from now on. */
 export function measure(element) {

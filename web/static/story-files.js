@@ -1,9 +1,12 @@
-// Collects dropped files, and carries them from the laboratory to story.html. A file is `{ name, blob }`.
+// Collects dropped files, and keeps one story's files in the browser: over a reload, and on the way from the
+// laboratory to story.html. A file is `{ name, blob }`.
 
 /** More files than a cluster's rotated logs. It bounds the walk through a wrong folder. */
 export const MAX_FILES = 2000;
 /** A trace's header starts with its version. */
 const TRACE_HEAD_BYTES = 256;
+/** Keeping files copies them, and holds them in memory meanwhile. */
+const MAX_KEPT_BYTES = 64 << 20;
 const STORE = "files";
 
 export const named = (blob) => ({ name: blob.webkitRelativePath || blob.name, blob });
@@ -55,15 +58,41 @@ export async function handOver(blobs, entries, openTrace) {
   try {
     const files = await collect(blobs, entries);
     if (files.length === 1 && (await isTrace(files[0]))) return openTrace(files[0].blob);
-    await stored((store) => store.put(files, STORE));
+    // Of larger files the browser can store a handle.
+    if (!(await keep(files))) await stored((store) => store.put(files, STORE));
   } catch {
     // story.html finds no files, and asks for them again.
   }
   location.assign("story.html?dropped");
 }
 
-/** The files that the laboratory has handed over, if any. */
-export const handed = () => stored((store) => store.get(STORE)).catch(() => undefined);
+/** Tells other tabs that their files are no longer the kept ones. */
+export const replaced = new BroadcastChannel("quorumscope.story");
+
+/** Stores these files in place of earlier ones, and tells whether that worked. */
+export async function keep(files, isWanted = () => true) {
+  try {
+    const isSmall = files.reduce((sum, { blob }) => sum + blob.size, 0) <= MAX_KEPT_BYTES;
+    // Bytes, because WebKit stores no Blob in a private or automated window.
+    const copies = isSmall && (await Promise.all(files.map(async ({ name, blob }) => ({ name, bytes: await blob.arrayBuffer() }))));
+    if (!isWanted()) return false;
+    await forget();
+    if (copies) await stored((store) => store.put(copies, STORE));
+    return isSmall;
+  } catch {
+    await forget();
+    return false;
+  }
+}
+
+/** The stored files, if any. `isCopy` is false for handles. */
+export async function kept() {
+  const files = await stored((store) => store.get(STORE)).catch(() => undefined);
+  return files && { files: files.map(({ name, bytes, blob }) => ({ name, blob: blob ?? new Blob([bytes]) })), isCopy: !files[0]?.blob };
+}
 
 /** Removes them from the browser's storage. */
-export const forget = () => stored((store) => store.clear()).catch(() => {});
+export function forget() {
+  replaced.postMessage(null);
+  return stored((store) => store.clear()).catch(() => {});
+}

@@ -87,6 +87,19 @@ mod tests {
     }
 
     #[test]
+    fn what_a_live_cluster_repeats_for_a_late_viewer_has_no_line_and_no_mark() {
+        let id = |sequence| RecordId { origin: NodeId(0), sequence };
+        let clock = Body::ClockChanged { mono: Mono(0), rate_ppm: 1_000_000 };
+        for body in [Body::LinksCut { cut: vec![] }, Body::Paused, clock] {
+            let again = Record { id: id(2), cause: Some(id(1)), at: Time(0), node: None, mono: Mono(0), body };
+            assert_eq!(line(&again, ProtocolName::Raft, |_| None), None);
+            let mut timeline = crate::trace::timeline::Timeline::new();
+            timeline.push(vec![again]);
+            assert_eq!(timeline.marks(), []);
+        }
+    }
+
+    #[test]
     fn what_is_only_drawn_has_no_line() {
         assert_eq!(spoken(Body::DeadlineReached), None);
     }

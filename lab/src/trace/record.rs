@@ -6,6 +6,7 @@ use quorumscope_core::few;
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, Fate, Record, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Ticket};
+use quorumscope_core::wire::RELAY;
 
 use super::describe::{self, Basis, Description, with};
 use super::face;
@@ -15,13 +16,14 @@ use crate::text::{Recorded, Value, answered, entries, list, of_term, text};
 
 pub(crate) const STORE_LOST: &str =
     "A node that lost its store cannot know what it promised, so it promises nothing more.";
-pub(crate) const SNAPSHOT: &str =
-    "A snapshot holds the applied state and the client sessions, so it can replace the log up to its index.";
+pub(crate) const SNAPSHOT: &str = "A [[snapshot]] holds the applied state and the client [[sessions|session]], so it can replace the log up to its index.";
 pub(crate) const EARLY: Basis = Basis(
     "An early answer promises that its leader does not forget the command; with another leader it may be lost.",
     "",
 );
-const UNSYNCED: &str = "A crash loses every write that is not on disk, and every message that waits for such a write.";
+const RETRY: &str = "A retry has the same number, and the client's [[session]] remembers it. So it is applied once.";
+const UNSYNCED: &str =
+    "A [[crash]] loses every write that is not on disk, and every message that waits for such a write.";
 const UNRELIABLE: &str = "The network may lose, repeat and reorder messages; a sender retries until it gets an answer.";
 
 /// Describes a record of a run. `lookup` finds the records that it refers to.
@@ -52,14 +54,12 @@ pub(super) fn describe(
             .because(Basis(STORE_LOST, durable.1))
             .by(protocol.new_disk),
         Body::Started { incarnation, .. } => {
-            with!(out, count = incarnation.0)
-                .says("{node} started; this is start {count} from its store.")
-                .because(durable)
-                .by(durable_rules);
+            out.because(durable).by(durable_rules);
             if incarnation.0 > 1 {
-                out.headline("{node} restarted from its store")
+                out.says("{node} restarted with what it had stored on disk.")
+                    .headline("{node} restarted from its store")
             } else {
-                out.detail("{node} started")
+                out.says("{node} started for the first time.").detail("{node} started")
             }
         }
         Body::Delivered { message } => match name_message(*message, lookup, out) {
@@ -87,9 +87,9 @@ pub(super) fn describe(
                 .says("{node} answered request {number} of {client}: {outcome}.")
         }
         Body::Status(status) => {
-            let (role, term) = (status.role.name(), status.term.within_instance());
+            let (role, term) = ((protocol.role_words)(status.role), status.term.within_instance());
             with!(out, role, era = protocol.era, term, commit = status.commit)
-                .says("{node} is a {role} in {era} {term}, commit index {commit}.")
+                .says("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
         Body::Broke { fact } => with!(out, fact)
             .says("{node} stopped by itself, because this does not hold: {fact}.")
@@ -125,15 +125,14 @@ pub(super) fn describe(
             out.says("{message} from {from} to {to} was stopped by hand.")
         }
         Body::Asked { client, number, to, operation, attempt } => {
-            with!(out, client, number = number.0, to, operation, attempt)
-                .because(Basis("A retry has the same number, so that it is applied once.", sections.retries));
+            with!(out, client, number = number.0, to, operation, attempt).because(Basis(RETRY, sections.retries));
             match attempt {
                 0 | 1 => {
                     out.says("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
                 }
                 _ => out
                     .says("{client} asked again, now {to}, to {operation} (request {number}, try {attempt}).")
-                    .detail("{client} tries again at {to}: {operation}"),
+                    .detail("{client} has no result yet and asks {to} to {operation}"),
             }
         }
         Body::Told { client, number, verdict, result } => {
@@ -173,6 +172,9 @@ pub(super) fn describe(
                 ),
             }
         }
+        Body::Crashed { .. } if lost_sight(record) => out.says(
+            "{node} left the relay: it has crashed, or has lost that connection. Its log is shown as it was then.",
+        ),
         Body::Crashed { survived } => {
             if let Some(ticket) = survived {
                 out.shows("last write that survived", &ticket.sequence);
@@ -181,6 +183,11 @@ pub(super) fn describe(
                 .headline("{node} crashed")
                 .because(Basis(UNSYNCED, durable.1))
         }
+        Body::Paused if restates(record) => out.says("{node} is still paused."),
+        Body::LinksCut { cut } if restates(record) => {
+            with!(out, links = links_cut(cut, &all_nodes(record, lookup))).says("{links}, at an earlier time.")
+        }
+        Body::ClockChanged { .. } if restates(record) => out.says("{node} reported its clock."),
         Body::Paused => out.says("{node} was paused.").headline("{node} paused"),
         Body::Resumed => out.says("{node} goes on.").headline("{node} goes on"),
         Body::LinksCut { cut } => with!(out, links = links_cut(cut, &all_nodes(record, lookup)))
@@ -238,6 +245,16 @@ pub(super) fn describe(
         }
     };
     description
+}
+
+/// Whether a record only repeats a condition for a viewer that joins late. Its cause is then an earlier record.
+pub(super) fn restates(record: &Record) -> bool {
+    record.cause.is_some() && matches!(record.body, Body::LinksCut { .. } | Body::Paused | Body::ClockChanged { .. })
+}
+
+/// Whether the relay made the record of a crash. It cannot tell a crash from a lost connection.
+pub(super) fn lost_sight(record: &Record) -> bool {
+    record.id.origin == RELAY
 }
 
 /// Fills `{message}`, `{from}` and `{to}` from the record that sent a message. Returns false if that record is missing.

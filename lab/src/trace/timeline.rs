@@ -16,6 +16,7 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
 use super::describe::Description;
+use super::record::restates;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
@@ -171,6 +172,7 @@ impl Timeline {
     fn note(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
         let before = record.node.and_then(|node| self.end.nodes.get(&node));
         match &record.body {
+            _ if restates(record) => None,
             Body::Crashed { .. } | Body::Broke { .. } => Some(MarkKind::Crash),
             Body::Started { .. } => {
                 before.is_some_and(|node| node.liveness == Liveness::Crashed).then_some(MarkKind::Restart)
@@ -261,8 +263,8 @@ impl Timeline {
     pub fn find(&self, id: RecordId) -> Option<u64> {
         let sorted = self.records.binary_search_by(|record| record.id.cmp(&id)).ok();
         let found = sorted.filter(|position| self.records.get(*position).is_some_and(|record| record.id == id));
-        // Records of several origins are ordered by arrival, not by id.
-        found.or_else(|| self.records.iter().position(|record| record.id == id)).map(|position| position as u64)
+        // Records of several origins are ordered by arrival, not by id. Most searches are for a recent one.
+        found.or_else(|| self.records.iter().rposition(|record| record.id == id)).map(|position| position as u64)
     }
 
     /// The marks, in order.

@@ -145,8 +145,8 @@ struct Owner {
     nodes: BTreeMap<NodeId, Owned>,
     client: Client,
     cut: BTreeSet<(Endpoint, Endpoint)>,
-    /// Whether a command has ever changed the links.
-    has_cut: bool,
+    /// The record of the last change of the links.
+    last_cut: Option<RecordId>,
     sequence: u64,
     unpublished: Vec<Record>,
 }
@@ -172,7 +172,7 @@ impl Owner {
             nodes: nodes.iter().copied().zip(owned).collect(),
             client: Client::new(CLIENT, nodes.clone()),
             cut: BTreeSet::new(),
-            has_cut: false,
+            last_cut: None,
             sequence: 0,
             unpublished: Vec::new(),
             cluster: Cluster {

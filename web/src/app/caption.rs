@@ -12,6 +12,7 @@ use super::Message;
 use crate::js;
 use crate::model::Action;
 use crate::model::selection::{Tool, Views};
+use crate::parts::door::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
@@ -36,6 +37,7 @@ impl App {
         let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
+            None if !choosing && let Some(age) = model.age() => Some(age),
             None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
             None if choosing => None,
             None => {
@@ -48,12 +50,17 @@ impl App {
             playing: model.playing,
             choosing,
             offers: model.offered(),
-            gone: model.gone,
             instead,
             asks: (self.room().is_snug() && model.lesson().is_some() && model.look().is_some())
                 .then(|| self.on.clone()),
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+    }
+
+    /// The page that asks for the link of a live cluster.
+    pub(super) fn door(&self) -> Html {
+        let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
+        html! { <div class={classes!("app", self.room().names())}><Door {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.
@@ -102,7 +109,8 @@ impl App {
 
     /// Removes the notice with this number after its timeout, if it is still shown and has neither pointer nor focus.
     pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
-        if self.noticed.1 != number {
+        // Outside a live cluster, the notice says why.
+        if self.noticed.1 != number || self.model.is_outside() {
             return;
         }
         if js::is_there(IN_USE) {

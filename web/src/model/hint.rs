@@ -29,6 +29,8 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
         found.map(|(id, _)| Stopped { node: *id, paused })
     };
     let down = stopped(false).or_else(|| stopped(true));
+    // A trace file and a watched cluster take no commands, so no hint suggests one.
+    let only_looks = !offers.crash;
     let asks =
         view.nodes.values().filter(up).any(|node| matches!(node.status.role, Role::Candidate | Role::PreCandidate));
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
@@ -40,13 +42,16 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
         return words::WAITING.into();
     }
     if let Some(lacks) = view.lacks() {
-        return words::lacks(lacks, down, device);
+        return words::lacks(lacks, down.filter(|_| !only_looks), device);
     }
     if offers.network && ring::groups(view).len() > 1 {
         return words::PARTITIONED.into();
     }
     if let Some(liars) = face::liars(view).filter(|liars| liars.too_many) {
         return liars.words;
+    }
+    if let Some(leader) = leader.filter(|_| only_looks) {
+        return words::leader_watched(leader);
     }
     if view.may_lie() {
         return among_liars(view, down, asked_for, device);
@@ -130,6 +135,7 @@ mod tests {
         assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
         assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("n1"));
+        assert_eq!(next(&view, true, Offers::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
     }
 
     #[test]

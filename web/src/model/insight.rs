@@ -41,6 +41,8 @@ pub struct Insight {
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
     /// The reason why the selected message has not left yet, if it leaves later.
     pub unsent: Option<Unsent>,
+    /// The time of the selected node's last record, if it has been silent for long.
+    pub silent_since: Option<Time>,
 }
 
 /// The reason why a message has not left yet.
@@ -72,6 +74,8 @@ pub struct Why {
     pub question: String,
     /// The answer.
     pub answer: Explanation,
+    /// The time of the event that it tells. `None` if it describes the state at the cursor.
+    pub at: Option<Time>,
 }
 
 /// One line in the list of events.
@@ -85,6 +89,8 @@ pub struct Line {
     pub text: String,
     /// Whether it is read aloud.
     pub headline: bool,
+    /// How many earlier events have the same text, and the time of the first of them.
+    pub repeats: Option<(u32, Time)>,
 }
 
 /// The most records to search backwards. An older answer no longer explains the present.
@@ -93,6 +99,10 @@ const SEARCHED: u64 = 6_000;
 const LINES: usize = 9;
 /// How many of those lines are reserved for turning points: crashes, elections and cuts.
 const TURNS: usize = 4;
+/// At most this many events are folded into those lines.
+const FOLDED: usize = 48;
+/// A live node reports each heartbeat. After this many microseconds without a record, its numbers are old.
+const SILENT_US: u64 = 2_000_000;
 /// At most this many links of a chain are listed.
 const LINKS: usize = 12;
 
@@ -110,17 +120,24 @@ pub fn about(
     let newest_first = || (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at));
     let mut insight = Insight::default();
     let mut origin = None;
+    let told = |question, answer: why::Answer| {
+        let at = lookup(answer.record).map(|record| record.at);
+        Why { question, answer: answer.explanation, at }
+    };
     if let Some((before, now)) = change_of_leaders(timeline, view, selection)
-        && let Some(answer) = leader::why_changed(since_it_leads(timeline, now), lookup, view.runs(), before, now)
+        && let Some(change) =
+            leader::why_changed(since_it_leads(timeline, position, now), lookup, view.runs(), before, now)
     {
-        origin = Some(answer.record);
-        insight.why.push(Why { question: words::LEADER_CHANGED.into(), answer: answer.explanation });
+        insight.chain = change.causes;
+        let question = words::LEADER_CHANGED.into();
+        insight.why.push(Why { question, answer: change.explanation, at: Some(change.at) });
     }
     match selection {
         Some(Selection::Node(node)) => {
             let earlier = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
             insight.state = state_of(view, node, earlier);
             insight.lies = lies(timeline, position, node);
+            insight.silent_since = silent_since(timeline, position, node);
             insight.rounds = (view.presentation().rounds)(&mut newest_first(), &lookup, view, node);
             // The reason why a node has no vote may lie far back, so marks lead to it.
             let epochs: Vec<&Record> = marked(timeline, position, MarkKind::Epoch).collect();
@@ -136,17 +153,16 @@ pub fn about(
                     answer.explanation.sentence = words::by_hand(node);
                 }
                 origin = Some(answer.record);
-                insight.why.push(Why { question: words::role(view, node), answer: answer.explanation });
+                insight.why.push(told(words::role(view, node), answer));
             }
             // The epoch's start may lie far back, so its mark leads to it.
             if let Some(record) = epochs.last() {
                 origin.get_or_insert(record.id);
-                insight
-                    .why
-                    .push(Why { question: words::voters(view), answer: why::explain(record, view.runs(), lookup) });
+                let answer = why::explain(record, view.runs(), lookup);
+                insight.why.push(Why { question: words::voters(view), answer, at: Some(record.at) });
             }
             if let Some(answer) = (view.presentation().why_vote)(&mut newest_first(), &lookup, node) {
-                insight.why.push(Why { question: words::vote(node), answer: answer.explanation });
+                insight.why.push(told(words::vote(node), answer));
             }
         }
         Some(Selection::Entry(node, index)) => {
@@ -154,7 +170,11 @@ pub fn about(
             if let Some(answer) = why_committed(records(), view, node, index) {
                 let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
                 insight.support = term.map(|term| (index, support(records(), view, index, term)));
-                insight.why.push(Why { question: words::committed(index, is_committed(view, node, index)), answer });
+                insight.why.push(Why {
+                    question: words::committed(index, is_committed(view, node, index)),
+                    answer,
+                    at: None,
+                });
             }
         }
         Some(selected @ (Selection::Message(id, _) | Selection::Record(id))) => {
@@ -167,21 +187,24 @@ pub fn about(
             }
             origin = Some(id);
             if let Some(record) = lookup(id) {
-                insight
-                    .why
-                    .push(Why { question: words::HAPPENED.into(), answer: why::explain(record, view.runs(), lookup) });
+                insight.why.push(Why {
+                    question: words::HAPPENED.into(),
+                    answer: why::explain(record, view.runs(), lookup),
+                    at: Some(record.at),
+                });
                 // A commit is explained by its copies or its proofs.
                 if let Body::Decided { index, .. } = record.body
                     && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
                     && let Some(answer) = why_committed(newest_first(), view, node, index)
                 {
-                    insight.why = vec![Why { question: words::committed(index, true), answer }];
+                    insight.why = vec![Why { question: words::committed(index, true), answer, at: None }];
                 }
             }
         }
         Some(Selection::Link(..) | Selection::Client(_)) | None => {}
     }
-    if let Some(chain) = origin.and_then(|id| why::chain(id, view.runs(), lookup)) {
+    if let Some(chain) = origin.filter(|_| insight.chain.is_empty()).and_then(|id| why::chain(id, view.runs(), lookup))
+    {
         insight.chain = chain.links.into_iter().skip(1).take(LINKS).collect();
     }
     insight
@@ -201,10 +224,20 @@ fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selecti
     asked.then_some((before, now))
 }
 
-/// The records up to the moment at which a node last became leader, newest first.
-fn since_it_leads(timeline: &Timeline, leader: NodeId) -> impl Iterator<Item = &Record> {
-    let marks = timeline.marks().iter().rev();
-    let began = marks.clone().find(|mark| mark.kind == MarkKind::Leader && mark.node == Some(leader));
+/// The time of a node's last record before a position, if that was long before the newest record there.
+fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time> {
+    let now = timeline.record(position.checked_sub(1)?)?.at;
+    let mut newest_first =
+        (position.saturating_sub(SEARCHED * 10)..position).rev().filter_map(|at| timeline.record(at));
+    // The sender records the loss of a message under the name of its receiver.
+    let last = newest_first.find(|record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. }))?;
+    ((now - last.at).0 > SILENT_US).then_some(last.at)
+}
+
+/// The records up to the moment at which a node last became leader before a position, newest first.
+fn since_it_leads(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
+    let mut marks = timeline.marks().iter().rev().skip_while(|mark| mark.position > position);
+    let began = marks.find(|mark| mark.kind == MarkKind::Leader && mark.node == Some(leader));
     let position = began.map_or(0, |mark| mark.position);
     (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at))
 }
@@ -266,11 +299,25 @@ fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
 pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
     let newest = (position.saturating_sub(SEARCHED / 10)..position).rev();
     let told = |at: u64| Some((at, line(timeline, timeline.record(at)?)?));
-    let mut lines: Vec<(u64, Line)> = newest.filter_map(told).take(LINES).collect();
+    let mut lines: Vec<(u64, Line)> = Vec::new();
+    for (at, line) in newest.filter_map(told).take(FOLDED) {
+        // A fault keeps a line of its own, however often it comes.
+        let folds = !line.headline || timeline.record(at).is_some_and(|record| matches!(record.body, Body::Noted(_)));
+        match lines.iter().position(|(_, later)| folds && later.text == line.text) {
+            Some(same) => {
+                let repeats = &mut lines[same].1.repeats;
+                *repeats = Some((repeats.map_or(1, |(count, _)| count + 1), line.at));
+            }
+            None if lines.len() == LINES => break,
+            None => lines.push((at, line)),
+        }
+    }
     let before = timeline.marks().partition_point(|mark| mark.position <= position);
     let turns = timeline.marks().get(..before).unwrap_or_default().iter().rev();
     let turns = turns.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap));
-    let turns: Vec<(u64, Line)> = turns.filter_map(|mark| turn(timeline, mark)).take(TURNS).collect();
+    let mut turns: Vec<(u64, Line)> = turns.filter_map(|mark| turn(timeline, mark)).take(TURNS).collect();
+    let oldest = turns.last().map_or(0, |(at, _)| *at);
+    turns.extend(stepped_down(timeline, position).filter(|(at, _)| *at > oldest));
     let is_turn = |at: u64| turns.iter().any(|(turn, _)| *turn == at);
     let kept = LINES - turns.iter().filter(|(turn, _)| !lines.iter().any(|(at, _)| at == turn)).count();
     while lines.len() > kept {
@@ -296,11 +343,28 @@ fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
     told.find_map(|(at, record)| Some((at, line(timeline, record).filter(|line| line.headline)?)))
 }
 
+/// The line of the last leader that stepped down before a position. No mark stands there.
+fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, Line)> {
+    let now = timeline.record(position.checked_sub(1)?)?.at;
+    let mut bands = timeline.terms().iter().rev().filter(|_| !timeline.protocol().presentation().rotates);
+    let (leader, end) = bands.find_map(|band| Some((band.leader, band.to.filter(|to| *to <= now)?)))?;
+    let event = (0..timeline.position_at(end).min(position)).rev().filter_map(|at| Some((at, timeline.record(at)?)));
+    let own = event.take_while(|(_, record)| record.at == end).filter(|(_, record)| record.node == Some(leader));
+    let mut notes = own.filter(|(_, record)| matches!(record.body, Body::Noted(_)));
+    notes.find_map(|(at, record)| Some((at, line(timeline, record)?)))
+}
+
 /// The line of a record.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<Line> {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
     let line = narrate::line(record, timeline.protocol(), lookup)?;
-    Some(Line { id: record.id, at: record.at, text: line.text, headline: line.weight == Weight::Headline })
+    Some(Line {
+        id: record.id,
+        at: record.at,
+        text: line.text,
+        headline: line.weight == Weight::Headline,
+        repeats: None,
+    })
 }
 
 #[cfg(test)]
@@ -327,5 +391,32 @@ mod tests {
         assert!(lines.len() <= LINES && lines.is_sorted_by(|newer, older| newer.at >= older.at), "{lines:?}");
         let earlier = super::lines(&timeline, timeline.position_at(Time(900_000)));
         assert!(!earlier.iter().any(|line| line.text.contains("crashed")), "what comes later is not told");
+    }
+
+    fn of_five(until: &str, steps: &[(&str, &str)]) -> Timeline {
+        let steps: Vec<_> = steps.iter().map(|(at, step)| format!("[[step]]\nat = \"{at}\"\n{step}\n")).collect();
+        run(&format!("protocol = \"raft\"\nnodes = 5\nseed = 4\nuntil = \"{until}\"\n{}", steps.concat()))
+    }
+
+    #[test]
+    fn a_cut_off_leader_asks_in_one_line_and_its_stepping_down_stays_listed() {
+        let timeline = of_five("6s", &[("1s", "partition = [[\"leader\"]]")]);
+        let lines = lines(&timeline, timeline.len());
+        let with = |words: &str| lines.iter().filter(|line| line.text.contains(words)).collect::<Vec<_>>();
+        let [asks] = with("asks whether it could win")[..] else { panic!("{lines:?}") };
+        assert!(asks.repeats.is_some_and(|(count, first)| count > 0 && first < asks.at), "{asks:?}");
+        assert_eq!((with("stopped leading").len(), with("Network split").len()), (1, 1), "{lines:?}");
+    }
+
+    #[test]
+    fn a_change_of_leader_is_told_with_its_time_and_not_by_a_later_election_of_the_same_node() {
+        let transfers = [("1s", "n1"), ("1500ms", "n2"), ("2s", "n1"), ("2500ms", "n2")];
+        let steps = transfers.map(|(at, to)| (at, format!("transfer = {{ to = \"{to}\" }}")));
+        let mut timeline = of_five("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
+        let position = timeline.position_at(Time(1_900_000));
+        let view = timeline.view_at(position).clone();
+        let insight = about(&timeline, &Written::default(), &view, position, None, &[]);
+        let at = insight.why[0].at.expect("it has a time");
+        assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.why);
     }
 }

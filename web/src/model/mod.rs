@@ -24,6 +24,7 @@ pub mod insight;
 pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
+mod live;
 #[cfg(test)]
 mod moment_tests;
 mod playing;

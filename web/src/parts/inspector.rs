@@ -80,7 +80,7 @@ pub fn inspector(props: &Props) -> Html {
                 <section class="lines">
                     <h2>{ texts::LINES }</h2>
                     <ol>{ for props.lines.iter().map(|line| {
-                        event_button(line.id, words::inspector::at(line.at), line.text.clone(), line.headline, props)
+                        event_button(line.id, words::inspector::at(line.at), words::inspector::line(&line.text, line.repeats), line.headline, props)
                     }) }</ol>
                 </section>
             }
@@ -96,7 +96,7 @@ fn why(props: &Props) -> Html {
                 <h2>{ &why.question }</h2>
                 <p>{ &why.answer.sentence }</p>
                 if !why.answer.principle.is_empty() { <p class="quiet">{ explained(why.answer.principle) }</p> }
-                if !why.answer.paper.is_empty() { <p class="cite">{ why.answer.paper }</p> }
+                <p class="cite">{ why.answer.paper }if let Some(at) = why.at { <time>{ words::inspector::then(at) }</time> }</p>
             </section>
         }
     };
@@ -134,6 +134,9 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::node(id) }{ close(props) }</h2>{ why(props) }
+            if let Some(at) = props.insight.silent_since.filter(|_| up && !props.offers.past) {
+                <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
+            }
             <dl class="values">
                 { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
                 if up {

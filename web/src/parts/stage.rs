@@ -368,8 +368,6 @@ pub struct HintProps {
     pub choosing: bool,
     /// The source's capabilities.
     pub offers: Offers,
-    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
-    pub gone: Option<bool>,
     /// A text that replaces the hint.
     pub instead: Option<String>,
     /// Set if that text is the question of a lesson whose panel is closed. A click then opens the panel.
@@ -379,14 +377,10 @@ pub struct HintProps {
 /// One line that says what to try next.
 pub fn hint_line(props: &HintProps) -> Html {
     let device = if js::media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
-    let text = match props.gone {
-        Some(true) => hints::REFUSED.to_owned(),
-        Some(false) => hints::GONE.to_owned(),
-        None => match &props.instead {
-            Some(instead) => instead.clone(),
-            None if props.choosing => act::PARTITION_HINT.to_owned(),
-            None => hint::next(&props.view, props.playing, props.offers, device),
-        },
+    let text = match &props.instead {
+        Some(instead) => instead.clone(),
+        None if props.choosing => act::PARTITION_HINT.to_owned(),
+        None => hint::next(&props.view, props.playing, props.offers, device),
     };
     match props.asks.clone() {
         Some(on) => {

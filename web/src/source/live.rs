@@ -1,7 +1,10 @@
 //! The source for a live cluster.
 //!
 //! It connects to the relay over a WebSocket, with the token from the address that `serve` prints
-//! (`#live=ROOM&token=…`). Records arrive in batches; commands are numbered and answered. The page offers only what the
+//! (`#live=ROOM&token=…`). Once admitted, the tab remembers the token and the address becomes `#live`: a reload joins
+//! again, and a projector does not show the token. Without a token the page does not connect.
+//!
+//! Records arrive in batches; commands are numbered and answered. The page offers only what the
 //! cluster can do. The wire format is core's (`wire`).
 
 use std::cell::RefCell;
@@ -16,10 +19,16 @@ use yew::Callback;
 
 use super::{Answer, Offers, Request, Source};
 use crate::js;
-use crate::words::notice;
+use crate::words::{live as words, notice};
 
 /// The relay's path for pages.
 const PATH: &str = "/live";
+
+/// The fragment that joins the remembered cluster.
+const FRAGMENT: &str = "#live";
+
+/// The name under which a tab remembers the fragment that let it in.
+const REMEMBERED: &str = "quorumscope.live";
 
 /// The address and the credentials of a live cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,10 +42,11 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Reads `#live=ROOM&token=TOKEN`. The relay is the page's own host.
+    /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
     #[must_use]
     pub fn from_fragment(fragment: &str) -> Option<Self> {
-        let (room, token) = read(fragment)?;
+        let remembered = || js::tab::remembered(REMEMBERED).and_then(|fragment| read(&fragment)).unwrap_or_default();
+        let (room, token) = if fragment == FRAGMENT { remembered() } else { read(fragment)? };
         let (host, encrypted) = js::host()?;
         let scheme = if encrypted { "wss" } else { "ws" };
         Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
@@ -56,6 +66,14 @@ fn read(fragment: &str) -> Option<(String, String)> {
     Some((room?, token))
 }
 
+/// The link to a live cluster in a pasted text, which may be the whole line that `serve` prints.
+#[must_use]
+pub fn pasted(text: &str) -> Option<&str> {
+    let link = text.split_whitespace().find(|word| word.starts_with("http://") || word.starts_with("https://"))?;
+    let (_, token) = read(link.get(link.find('#')?..)?)?;
+    (!token.is_empty()).then_some(link)
+}
+
 /// A connection to a live cluster.
 pub struct Live {
     socket: Option<WebSocket>,
@@ -69,6 +87,8 @@ struct State {
     known: Time,
     /// The relay's last error. If the relay then closes the connection, this is the reason.
     problem: Option<String>,
+    /// Whether the relay has accepted the token.
+    is_admitted: bool,
 }
 
 impl Live {
@@ -76,8 +96,10 @@ impl Live {
     #[must_use]
     pub fn open(attachment: Attachment, answer: Callback<Answer>) -> Self {
         let state = Rc::new(RefCell::new(State::default()));
-        let Ok(socket) = WebSocket::new(&attachment.url) else {
-            answer.emit(Answer::Detached { refused: false, reason: notice::DISCONNECTED.into() });
+        let has_token = !attachment.token.is_empty();
+        let Some(socket) = has_token.then(|| WebSocket::new(&attachment.url).ok()).flatten() else {
+            let reason = if has_token { words::NO_ANSWER } else { "" };
+            answer.emit(Answer::Detached { refused: false, reason: reason.into() });
             return Self { socket: None, state, _listeners: Vec::new() };
         };
         socket.set_binary_type(BinaryType::Arraybuffer);
@@ -106,12 +128,19 @@ impl Live {
             let state = Rc::clone(&state);
             Closure::<dyn FnMut(JsValue)>::new(move |_| {
                 let mut state = state.borrow_mut();
-                let problem = state.problem.take();
-                // A page that has received records was admitted, so an error after that is no refusal.
-                let refused = problem.is_some() && state.known == Time(0);
+                let (problem, is_admitted) = (state.problem.take(), state.is_admitted);
                 drop(state);
-                answer
-                    .emit(Answer::Detached { refused, reason: problem.unwrap_or_else(|| notice::DISCONNECTED.into()) });
+                let refused = problem.is_some() && !is_admitted;
+                let reason = match problem {
+                    Some(problem) if refused => {
+                        js::tab::forget(REMEMBERED);
+                        words::refused(&problem)
+                    }
+                    Some(problem) => problem,
+                    None if is_admitted => notice::DISCONNECTED.into(),
+                    None => words::NO_ANSWER.into(),
+                };
+                answer.emit(Answer::Detached { refused, reason });
             })
         };
         socket.set_onopen(Some(opened.as_ref().unchecked_ref()));
@@ -139,7 +168,13 @@ fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
         Frame::Done { problem: None, .. } => {
             answer.emit(Answer::Acted { at: state.borrow().known, scenario: String::new() });
         }
-        Frame::Welcome(_) => {}
+        Frame::Welcome(_) => {
+            state.borrow_mut().is_admitted = true;
+            let fragment = js::fragment();
+            if read(&fragment).is_some() && js::tab::remember(REMEMBERED, &fragment) {
+                js::set_fragment(FRAGMENT, false);
+            }
+        }
         // These are not meant for a controller, so ignore them.
         Frame::Hello(_)
         | Frame::Peer(_)
@@ -218,5 +253,14 @@ mod tests {
         assert_eq!(read("#live=main"), Some(("main".into(), String::new())));
         assert_eq!(read("#v1.abc"), None);
         assert_eq!(read(""), None);
+    }
+
+    #[test]
+    fn only_a_web_address_with_room_and_token_is_taken_from_a_pasted_text() {
+        let link = "http://127.0.0.1:8080/#live=main&token=abc";
+        assert_eq!(pasted(&format!("live cluster  {link}\n")), Some(link));
+        for text in ["", "abc", "http://127.0.0.1:8080/", "http://a/#live=main", "javascript:f()//#live=a&token=b"] {
+            assert_eq!(pasted(text), None, "{text}");
+        }
     }
 }

@@ -276,6 +276,25 @@ pub mod inspector {
         format!("Messages on their way ({count})")
     }
 
+    /// The time of the event that an answer tells.
+    #[must_use]
+    pub fn then(time: Time) -> String {
+        format!("at {}", at(time))
+    }
+
+    /// A line of the list of events, with the number of earlier equal ones and the time of the first.
+    #[must_use]
+    pub fn line(text: &str, repeats: Option<(u32, Time)>) -> String {
+        repeats
+            .map_or_else(|| text.into(), |(count, first)| format!("{text} ({} times since {})", count + 1, at(first)))
+    }
+
+    /// A live node that has sent no record for long.
+    #[must_use]
+    pub fn silent(node: NodeId, since: Time) -> String {
+        format!("{node} last reported at {}. The values below are from then.", at(since))
+    }
+
     /// A time in milliseconds.
     #[must_use]
     pub fn at(time: Time) -> String {

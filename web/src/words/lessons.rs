@@ -75,7 +75,7 @@ pub mod lesson {
     pub const LIVE_TEXT: &str = "These are native nodes. The page shows the records that they send to the relay.";
     /// Suggestions for a live cluster.
     pub const LIVE_TRIES: [&str; 3] = [
-        "Select the leader and crash it. Once their timers have run out, the others elect the next.",
+        "Crash the [[leader]], here or by ending its process. Once their [[timers|election timeout]] have run out, the others elect the next.",
         "Press Space to pause, choose 1/40 and play it again slowly.",
         "Set a key, then read it back through another node.",
     ];

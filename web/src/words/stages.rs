@@ -280,11 +280,6 @@ pub mod hints {
             "{leader} is paused. To the others it looks crashed: the next [[timer|election timeout]] to run out starts an [[election]]."
         )
     }
-    /// The live cluster is gone.
-    pub const GONE: &str =
-        "Nothing is connected. What was recorded stays here: go back over it, or open the simulations.";
-    /// The live cluster did not let the page in.
-    pub const REFUSED: &str = "Nothing is connected, so there is nothing to see. Take the address that serve prints, or open the simulations.";
     /// Partitioned.
     pub const PARTITIONED: &str = "The cluster is [[split|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
@@ -356,6 +351,12 @@ pub mod hints {
     pub fn leader_live(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         format!("{node} leads. Crash it{k} and watch the others elect the next; pause to go back over it slowly.")
+    }
+
+    /// A leader in a run that takes no commands.
+    #[must_use]
+    pub fn leader_watched(node: NodeId) -> String {
+        format!("{node} is the [[leader]]. Select a node to see what it knows, and why.")
     }
 
     /// A leader, and a node that is down.

@@ -19,6 +19,9 @@ extern "C" {
     pub fn open_chosen(event: &Event, add: bool);
     #[wasm_bindgen(js_name = openExample)]
     pub fn open_example();
+    /// Removes the story's files from the browser's storage.
+    #[wasm_bindgen(js_name = forgetFiles)]
+    pub fn forget_files();
     /// Stops reading.
     pub fn cancel();
     #[wasm_bindgen(js_name = tickEvery)]
@@ -92,6 +95,11 @@ impl Page {
         let has_content = !index.is_empty();
         self.act(Action::Show { index, live, update });
         Ok(has_content)
+    }
+
+    /// Whether the browser holds a copy of the story's files.
+    pub fn kept(&self, is_kept: bool) {
+        self.act(Action::Kept(is_kept));
     }
 
     /// A file is a trace for the laboratory.

@@ -45,6 +45,8 @@ pub enum Notice {
 pub struct View {
     pub index: Index,
     pub live: bool,
+    /// Whether the browser holds a copy of its files. `None` while it stores them, and for a story from a server.
+    pub kept: Option<bool>,
     pub window: Window,
     pub cursor: At,
     pub playing: bool,
@@ -87,6 +89,7 @@ pub enum Action {
         live: bool,
         update: bool,
     },
+    Kept(bool),
     Resize(f64),
     Select(Finding),
     NextLeader,
@@ -173,7 +176,8 @@ impl View {
         let cursor = if live { story.end } else { story.leaders.first().map_or(story.begin, |first| first.from) };
         let violation = story.checks.iter().position(|check| check.holds == Some(false)).filter(|_| !live);
         let window = Window::whole(story);
-        let mut view = Self { index, live, window, cursor, playing: false, selected: None, width, pointers: vec![] };
+        let mut view =
+            Self { index, live, kept: None, window, cursor, playing: false, selected: None, width, pointers: vec![] };
         violation.into_iter().for_each(|check| view.select(Finding::Check(check)));
         view
     }
@@ -223,6 +227,7 @@ impl View {
     fn apply(&mut self, action: &Action) {
         match *action {
             Action::Say(_) | Action::Offline(_) | Action::Show { .. } => {}
+            Action::Kept(is_kept) => self.kept = Some(is_kept),
             Action::Resize(width) => self.width = width,
             Action::Select(finding) => self.select(finding),
             Action::NextLeader => self.select_neighbour(true),

@@ -20,7 +20,11 @@ pub const DROP: &str = "Drop files or folders anywhere on this page";
 pub const CHOOSE_FILES: &str = "Choose files";
 pub const CHOOSE_FOLDER: &str = "Choose a folder";
 pub const EXAMPLE: &str = "Open an example";
-pub const PRIVATE: &str = "Your browser reads the files. Nothing leaves it.";
+pub const PRIVATE: &str =
+    "Your browser reads the files, and keeps a copy until you tell it to forget them. Nothing leaves it.";
+pub const KEPT: &str = "This browser keeps a copy of the files, so a reload opens them again.";
+pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this story.";
+pub const FORGET: &str = "Forget them";
 pub const FORMATS: [(&str, &str); 5] = [
     (
         "Server logs",

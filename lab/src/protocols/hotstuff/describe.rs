@@ -89,7 +89,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::VoteRefused { view, block, reason } => {
             with!(out, view, block)
                 .says("{node} did not vote for block {block} of view {view}: {reason}.")
-                .headline("{node} did not vote for {block}");
+                .headline("{node} did not vote for block {block}");
             match reason {
                 VoteRefusal::Voted { voted } => {
                     with!(out, voted).reason("it votes only in views after {voted}").because(ONE_VOTE)
@@ -125,10 +125,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(CHAIN),
         Event::Locked { view, block } => with!(out, view, block)
             .says("{node} is locked on block {block} of view {view}: it has a certified child.")
-            .detail("{node} is locked on view {view}")
+            .detail("{node} is locked on the block of view {view}")
             .because(LOCK),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
-            .says("{node} committed block {block} of view {view}, {blocks} at once: its log ends at index {index} now.")
+            .says("{node} committed {blocks}, up to block {block} of view {view}. Its log ends at index {index} now.")
             .detail("{node} committed block {block} of view {view}")
             .because(COMMIT)
             .proves(Proof::EntriesThrough(*index, BY_CHAIN)),
@@ -169,7 +169,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
         Event::StateInstalled { index } => with!(out, index)
             .says("{node} installed the checkpoint at entry {index}.")
-            .headline("{node} took over the state after entry {index}")
+            .headline("{node} installed the checkpoint at entry {index}")
             .because(CHECKPOINT),
         Event::Ignored { from, reason } => {
             with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {

@@ -103,8 +103,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(SWITCHED)
             .role(RoleCause::Change)
             .mark(MarkKind::Switch),
-        Event::Returned { era, last } => with!(out, era, last)
-            .says("{node} is back in two rounds (return {era}) and goes on after index {last}.")
+        Event::Returned { last, .. } => with!(out, last)
+            .says("{node} went back from PBFT to the two rounds, and goes on after index {last}.")
             .headline("{node} is back in two rounds after index {last}")
             .because(RETURNED)
             .role(RoleCause::Change)
@@ -122,15 +122,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node}: the change of voters waits no longer")
             .because(CHANGE),
         Event::EndedByConclusion { sequence } => with!(out, sequence)
-            .says("{node} found a change of voters at {sequence} of the stopped rounds: the epoch ends without PBFT.")
-            .headline("{node}: the epoch ends with {sequence} of the stopped rounds, PBFT does not begin")
+            .says("{node} found a change of voters at sequence number {sequence} of the stopped rounds: the epoch ends without PBFT.")
+            .headline("{node}: the epoch ends with sequence number {sequence}, and PBFT does not begin")
             .because(CHANGE),
     };
 }
 
 fn certificate(rank: Option<(Term, Sequence)>) -> String {
     match rank {
-        Some((term, sequence)) => text!("a prepare certificate of term {term} up to {sequence}", term, sequence),
+        Some((term, sequence)) => {
+            text!("a prepare certificate of term {term} up to sequence number {sequence}", term, sequence)
+        }
         None => "no certificate".into(),
     }
 }
@@ -149,14 +151,14 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
     use rounds::Event;
     match event {
         Event::Recovered { term, committed } => with!(out, term, committed)
-            .says("{node} begins in term {term} from its store: committed up to sequence number {committed}.")
+            .says("{node} starts in term {term}. It has committed up to sequence number {committed}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { leader, bundles } => with!(out, leader, bundles = Requests(*bundles))
             .says("{node} passed {bundles} on to {leader}, the leader.")
             .because(RETRY),
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
             .says("{node}, the leader of term {term}, put {requests} at sequence number {sequence}.")
-            .detail("{node} puts {requests} at {sequence}")
+            .detail("{node} gave {requests} the sequence number {sequence}")
             .because(ONE_HISTORY)
             .step(&BATCH, *term, sequence.0, 0),
         Event::LinkAccepted { term, sequence, .. } => with!(out, term, sequence)
@@ -165,16 +167,16 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .step(&BATCH, *term, sequence.0, 1),
         Event::LinkRefused { term, sequence, .. } => with!(out, term, sequence)
             .says("{node} refused the leader's batch for sequence number {sequence} in term {term}.")
-            .headline("{node} refuses the leader's batch for {sequence}")
+            .headline("{node} refused the leader's batch for sequence number {sequence}")
             .because(ONE_HISTORY),
         Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
-            .says("{node} holds a prepare certificate of term {term} up to {sequence}: {by} have that history.")
-            .detail("{node}: {sequence} is prepared")
+            .says("{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that history.")
+            .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .step(&BATCH, *term, sequence.0, 2),
         Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
-            .says("{node} committed all batches up to {sequence}: {by} named the prepare certificate in term {term}.")
-            .detail("{node}: {sequence} is committed")
+            .says("{node} committed all batches up to sequence number {sequence}: {by} named the prepare certificate in term {term}.")
+            .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .cites("Hybrid, 1; Revisiting Fast Practical BFT")
             .step(&BATCH, *term, sequence.0, 3)
@@ -216,12 +218,12 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, .. } => with!(out, sequence, from)
             .says("{node} fetches the state after sequence number {sequence} from {from}.")
-            .headline("{node} fetches the state at {sequence} from {from}")
+            .headline("{node} fetches checkpoint {sequence} from {from}")
             .because(CHECKPOINT),
         Event::TransferSpoilt { sequence, .. } => bad_state(None, out).because(CHECKPOINT).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .says("{node} has the state after sequence number {sequence} and goes on after index {index}.")
-            .headline("{node} took over the state at {sequence}")
+            .headline("{node} installed checkpoint {sequence}")
             .because(CHECKPOINT),
         Event::AskedForMissing { committed } => with!(out, sequence = committed)
             .says("{node} has committed up to sequence number {sequence} and asks for what it lacks.")

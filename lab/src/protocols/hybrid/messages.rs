@@ -18,7 +18,7 @@ pub(super) const BFT: u64 = 2;
 
 impl Value for Mark {
     fn text(&self) -> String {
-        text!("{sequence} of term {term}", sequence = self.sequence, term = self.term)
+        text!("s{sequence} of term {term}", sequence = self.sequence, term = self.term)
     }
 }
 
@@ -65,7 +65,7 @@ fn in_era(era: u64, message: &Message) -> MessageFace {
             };
             MessageKind::Question.face("Status: {phase}", values![phase])
         }
-        Message::Root(signed) => shared::checkpoint(&signed.0.checkpoint).named("PBFT ended at {n}"),
+        Message::Root(signed) => shared::checkpoint(&signed.0.checkpoint).named("PBFT ended at s{n}"),
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Epoch(message) => shared::epoch(message),
     }
@@ -76,14 +76,14 @@ fn round(message: &Round) -> MessageFace {
         Round::Requests(bundles) => shared::forwarded(bundles.iter().map(|bundle| bundle.proposals().len()).sum()),
         Round::Append(append) => {
             let (kind, name) = match append.links.as_slice() {
-                [] => (MessageKind::Heartbeat, "Append {n} (certificates)".into()),
+                [] => (MessageKind::Heartbeat, "Append s{n} (certificates)".into()),
                 [link] => (MessageKind::Append, format!("Append {}", link.sequence())),
                 [first, .., last] => (MessageKind::Append, format!("Append {}–{}", first.sequence(), last.sequence())),
             };
             let committed = append.committed.as_ref().map(|known| known.mark);
             about(kind, &name, &append.ack.mark).with(values![prepared = append.prepared.as_deref(), committed])
         }
-        Round::Ack(ack) => about(MessageKind::AppendReply, "Ack {n}", &ack.mark).with(values![names = ack.named]),
+        Round::Ack(ack) => about(MessageKind::AppendReply, "Ack s{n}", &ack.mark).with(values![names = ack.named]),
         Round::Wishes(wishes) => {
             let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
             MessageKind::ViewChange.face("Request for term {term}", values![term, by = signers(wishes)]).in_term(term)
@@ -101,12 +101,12 @@ fn round(message: &Round) -> MessageFace {
             .face("Status", values![term = status.term, stable = status.stable])
             .with(values![committed = status.committed, last = status.last])
             .in_term(status.term),
-        Round::Decided(decided) => about(MessageKind::Proof, "Proof that {n} is committed", &decided.committed.mark),
+        Round::Decided(decided) => about(MessageKind::Proof, "Proof that s{n} is committed", &decided.committed.mark),
         Round::Stable(stable) => shared::stable(&stable.proof.checkpoint),
         Round::FetchLinks { hash, after } => MessageKind::Question.face("Fetch history", values![h = hash, after]),
         Round::Links(links) => {
             let ends = links.first().zip(links.last()).map(|(first, last)| (first.sequence(), last.sequence()));
-            let name = ends.map_or("History".into(), |(first, last)| text!("History {first}–{last}", first, last));
+            let name = ends.map_or("History".into(), |(first, last)| text!("History s{first}–s{last}", first, last));
             MessageKind::Proof.face(&name, &[])
         }
         Round::FetchChunk(wanted) => shared::fetch_chunk(wanted),

@@ -54,7 +54,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
             .clause("state", if *changing { "in the change to view {view}" } else { "in view {view}" })
-            .says("{node} begins {state} from its store: executed up to {executed}, stable checkpoint {stable}.")
+            .says("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
             .says("{node} passed {bundles} on to {primary}, the primary.")
@@ -62,7 +62,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
                 .says("{node}, the primary of view {view}, gave {requests} the sequence number {sequence}.")
-                .detail("{node} puts {requests} at {sequence}")
+                .detail("{node} gave {requests} the sequence number {sequence}")
                 .because(ORDER)
                 .shows("view", view)
                 .shows("n", sequence)
@@ -79,7 +79,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::PrePrepareRefused { view, sequence, reason } => {
             with!(out, view, sequence)
                 .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
-                .headline("{node} refuses the pre-prepare for {sequence}");
+                .headline("{node} refused the pre-prepare for sequence number {sequence}");
             match reason {
                 Refusal::OtherDigest { accepted } => {
                     with!(out, accepted).reason("it has accepted another batch, {accepted}").because(ONE_DIGEST)
@@ -89,16 +89,16 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 Refusal::Decided => out.reason("another batch is committed there").because(COMMITTED),
             }
         }
-        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed, have = by.len())
-            .says("Sequence number {sequence} is prepared at {node} in view {view}: {have} of {needed} agree ({by}).")
-            .detail("{node}: {sequence} is prepared")
+        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
+            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree, and {needed} are a quorum.")
+            .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .shows("d", hash)
             .shows("needed", needed)
             .step(&SLOT, *view, sequence.0, 2),
         Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
             .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
-            .detail("{node}: {sequence} is committed")
+            .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 3)
@@ -117,12 +117,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
             .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
-            .headline("{node} fetches the state at {sequence} from {from}")
+            .headline("{node} fetches checkpoint {sequence} from {from}")
             .because(TRANSFER),
         Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(TRANSFER).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
-            .headline("{node} took over the state at {sequence}")
+            .headline("{node} installed checkpoint {sequence}")
             .because(TRANSFER),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
             .says(match attempts {
@@ -149,10 +149,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for its own view.")
+            .says("{node} has a view change of {from} for view {view}; {count} replicas ask for the view that {node} wants, and {needed} are a quorum.")
             .because(VIEW_CHANGE),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
-            .clause("again", if through > after { "orders again up to {through}" } else { "orders nothing again" })
+            .clause("again", if through > after { "orders the batches up to sequence number {through} again" } else { "orders nothing again" })
             .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW),
@@ -165,7 +165,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node} refused the new view {view}")
             .because(NEW_VIEW),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
-            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks the batches of {missing}" })
+            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks {missing} of their batches" })
             .says(
                 "{node} takes part in view {view}, whose primary is {primary}; {reordered} sequence numbers are \
                  ordered again{lacks}.",
@@ -175,7 +175,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
-            with!(out, executed).says("{node} has executed up to {executed} and asks for what it lacks.").because(RETRY)
+            with!(out, executed).says("{node} has executed up to sequence number {executed} and asks for what it lacks.").because(RETRY)
         }
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {

@@ -13,14 +13,13 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Message::Requests(relayed) => {
             shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
         }
-        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare {n}", proposal.subject())
+        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare s{n}", proposal.subject())
             .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
             .says("{from} tells {to} that sequence number {n} is for {m}"),
-        Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare {n}", vote.subject)
-            .says("{from} tells {to} that it accepts the pre-prepare for {n}"),
-        Message::Commit(vote) => {
-            about(MessageKind::Commit, "Commit {n}", vote.subject).says("{from} tells {to} that {n} is prepared")
-        }
+        Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare s{n}", vote.subject)
+            .says("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
+        Message::Commit(vote) => about(MessageKind::Commit, "Commit s{n}", vote.subject)
+            .says("{from} tells {to} that it has prepared sequence number {n}"),
         Message::Checkpoint(signed) => shared::checkpoint(&signed.0).with(values![index = signed.0.index]),
         Message::ViewChange(change) => {
             let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
@@ -42,14 +41,14 @@ pub(crate) fn face(message: &Message) -> MessageFace {
             .in_term(status.view),
         Message::Committed(proof) => MessageFace {
             subject: None,
-            ..about(MessageKind::Proof, "Proof that {n} is committed", proof.decided.subject)
+            ..about(MessageKind::Proof, "Proof that s{n} is committed", proof.decided.subject)
         },
         Message::Stable(stable) => shared::stable(&stable.proof.checkpoint),
         Message::FetchValues(wanted) => {
             MessageKind::Question.face("Fetch batches", values![n = sequences(wanted.iter().map(|(n, _)| *n))])
         }
         Message::Body(n, value) => {
-            MessageKind::Proof.face("Batch {n}", values![n, d = value.hash()]).in_term(value.origin())
+            MessageKind::Proof.face("Batch s{n}", values![n, d = value.hash()]).in_term(value.origin())
         }
         Message::FetchChunk(wanted) => shared::fetch_chunk(wanted),
         Message::Chunk(chunk) => shared::chunk(chunk),

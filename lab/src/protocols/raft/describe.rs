@@ -210,7 +210,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::MembershipActs { index, members } => reasons::part(members, with!(out, index, members))
             .clause("which", if index.0 == 0 { "that it started with" } else { "at index {index}" })
             .says("{node} acts on the configuration {which}{part}: {members}.")
-            .detail("{node} acts on {members}")
+            .detail("{node} uses the configuration with {members}")
             .shows("members", members)
             .adopts(members),
         Event::ChangeRefused { reason } => reasons::change(*reason, out)
@@ -219,8 +219,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .answers(Answer::Refused),
         Event::ChangeAccepted { index, members } => with!(out, index, members)
             .says(
-                "{node} accepted the change of members at index {index}: {members}. It acts from there on and is not \
-                 committed yet.",
+                "{node} accepted the change of members at index {index}: {members}. The change applies at once and is not committed yet.",
             )
             .headline("{node} accepted the change of members at index {index}")
             .because(basis::JOINT)
@@ -257,8 +256,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .answers(Answer::CaughtUp),
         Event::FeederChosen { node: fed, feeder } => with!(out, fed, feeder = feeder.unwrap_or(out.node))
             .says(match feeder {
-                Some(_) => "{node} lets {feeder}, a nearby voter, feed {fed}; the replies still go to {node}.",
-                None => "{node} feeds {fed} itself: no nearby voter responds and holds the entries.",
+                Some(_) => "{node} lets {feeder}, a nearby voter, send the entries to {fed}; the replies still go to {node}.",
+                None => "{node} sends the entries to {fed} itself: no nearby voter responds and holds the entries.",
             })
             .detail("{fed} gets what is committed from {feeder} from here on")
             .because(basis::FEEDER)

@@ -95,10 +95,14 @@ pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out:
 }
 
 pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &mut Description {
+    let node = out.node;
     match refusal {
         Refusal::StaleTerm => out.reason("the request is of an older term than its own").because(basis::STALE_TERM),
         Refusal::AlreadyVotedFor(other) => with!(out, other)
-            .reason("it has voted for {other} in this term")
+            .reason(match other == node {
+                true => "it has voted for itself in this term",
+                false => "it has voted for {other} in this term",
+            })
             .because(basis::ONE_VOTE)
             .by(&[Rule::OneVotePerTerm]),
         Refusal::LogBehind => out

@@ -19,8 +19,8 @@ use crate::trace::why::committed::Support;
 use crate::trace::why::{Answer, Records, explain};
 use crate::view::View;
 
-/// Why `voter` gave or refused its latest vote; `candidate` and `term` narrow the question. Pre-votes do not count.
-/// The explanation also says whether the reply waited for the disk.
+/// Why `voter` gave or refused its latest vote; `candidate` and `term` narrow the question. Pre-votes do not count,
+/// and a candidate's vote for itself does. The explanation also says whether the reply waited for the disk.
 pub(super) fn why_vote<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -50,6 +50,18 @@ pub(super) fn why_vote<'a>(
                     && term.is_none_or(|term| term == *of) =>
             {
                 decided = Some((record, *asked));
+            }
+            Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: of }))
+                if decided.is_none()
+                    && record.node == Some(voter)
+                    && candidate.is_none_or(|candidate| candidate == voter)
+                    && term.is_none_or(|term| term == *of) =>
+            {
+                let explanation = with!(Description::new(voter, true), term = of)
+                    .says("{node} voted for itself in term {term}.")
+                    .because(basis::CANDIDATE)
+                    .to_explanation();
+                return Some(Answer { record: record.id, explanation });
             }
             _ => {}
         }

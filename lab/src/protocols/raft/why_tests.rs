@@ -53,6 +53,14 @@ fn a_question_about_a_vote_is_not_answered_with_a_pre_vote_or_another_candidate(
 }
 
 #[test]
+fn the_last_vote_of_a_candidate_is_for_itself() {
+    let stands = |term| Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: Term(term) }));
+    let records = [record(1, 2, vote(4, 1, false, None)), record(2, 2, stands(2)), record(3, 5, stands(3))];
+    let answer = why_vote(records.iter().rev(), |_| None, NodeId(2), None, None).expect("n2 voted");
+    assert_eq!(answer.explanation.sentence, "n2 voted for itself in term 2.");
+}
+
+#[test]
 fn a_granted_vote_says_whether_the_answer_waited_for_the_disk() {
     let caused = |sequence, body| Record {
         cause: Some(RecordId { origin: NodeId(0), sequence: 1 }),

@@ -88,7 +88,7 @@ pub(crate) fn slot(
 ) -> Group {
     let requests = count.map_or_else(|| "its requests are not here yet".into(), requests);
     let words = text!("sequence number {sequence}: {requests}, {reached}", sequence, requests, reached = state);
-    Group { label: sequence.text(), words, hash, batch: None, reached, columns }
+    Group { label: sequence.to_string(), words, hash, batch: None, reached, columns }
 }
 
 /// A group with one column, about leaving a view or a protocol.

@@ -64,8 +64,8 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .because(OPERATOR)
             .answers(Answer::Refused),
         Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
-            .says("At {node} epoch {epoch} ends with {sequence}: from there on {voters} vote.")
-            .headline("{node}: epoch {epoch} ends with {sequence}")
+            .says("At {node} epoch {epoch} ends with sequence number {sequence}: from there on {voters} vote.")
+            .headline("{node}: epoch {epoch} ends with sequence number {sequence}")
             .because(END)
             .by(&[Rule::EpochEndsAtChange])
             .shows("epoch", epoch)
@@ -73,7 +73,9 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .shows("voters", voters)
             .step(&EPOCH, Term(0), epoch.saturating_add(1), 0),
         Event::ProofSigned { epoch, sequence } => with!(out, epoch, sequence)
-            .says("{node} took a snapshot after {sequence} and signs the certificate for epoch {epoch}.")
+            .says(
+                "{node} took a snapshot after sequence number {sequence} and signs the certificate for epoch {epoch}.",
+            )
             .detail("{node} signs the certificate for epoch {epoch}")
             .because(CERTIFICATE)
             .step(&EPOCH, Term(0), *epoch, 1),
@@ -92,11 +94,11 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             match votes {
                 true => out
                     .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
-                    .says("{node} begins epoch {epoch} after {sequence} and {state}: {voters} vote; {may}.")
+                    .says("{node} begins epoch {epoch} after sequence number {sequence} and {state}: {voters} vote; {may}.")
                     .headline("{node} begins epoch {epoch}: {voters} vote; {may}"),
                 false => out
                     .says(
-                        "{node} has no vote in epoch {epoch}, which begins after {sequence}: {voters} vote; {may}. It \
+                        "{node} has no vote in epoch {epoch}, which begins after sequence number {sequence}: {voters} vote; {may}. It \
                          keeps its state for them.",
                     )
                     .headline("{node} has no vote in epoch {epoch}: {voters} vote; {may}"),

@@ -32,11 +32,11 @@ pub(crate) fn forwarded(requests: usize) -> MessageFace {
 }
 
 pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageFace {
-    MessageKind::Checkpoint.face("Checkpoint {n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+    MessageKind::Checkpoint.face("Checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
 pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageFace {
-    MessageKind::Proof.face("Proof of checkpoint {n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+    MessageKind::Proof.face("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
 pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> MessageFace {

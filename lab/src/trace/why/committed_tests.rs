@@ -42,7 +42,7 @@ fn at_the_instant_of_the_commit_a_majority_holds_it_and_no_more() {
 fn in_pbft_the_commits_of_a_quorum_are_named() {
     let run = run(include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"));
     let sentence = told(&run, 2, 1);
-    let start = "Entry 1 (view 0) is committed: n2 has commits for sequence number s1 in view 0 from ";
+    let start = "Entry 1 (view 0) is committed: n2 has commits for sequence number 1 in view 0 from ";
     assert!(sentence.starts_with(start) && sentence.ends_with(", and 3 are a quorum."), "{sentence}");
     assert!(support(run.0.iter().rev(), &run.1, LogIndex(1), Term(0)).words.starts_with("commits of "));
 }

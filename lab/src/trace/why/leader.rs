@@ -6,14 +6,28 @@
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Span, Time};
 
-use super::{Answer, Explanation, explain};
+use super::{Explanation, Link, chain, explain};
 use crate::protocols::ProtocolName;
 use crate::text::text;
 use crate::trace::describe::{Description, Succession};
-use crate::trace::record::describe;
+use crate::trace::record::{describe, lost_sight, restates};
 
 /// How long before its last contact the old leader may have failed.
 const IN_FLIGHT: Span = Span(1_000_000);
+
+/// The most steps of the winning campaign that are listed: those of a pre-vote and a vote.
+const CAMPAIGN: usize = 9;
+
+/// The explanation of a change of leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// When the new leader took over.
+    pub at: Time,
+    /// The answer as text.
+    pub explanation: Explanation,
+    /// The events that led to it, latest first: the campaign, the last contact, and the fault.
+    pub causes: Vec<Link>,
+}
 
 /// Findings from the records between two leaders.
 #[derive(Default)]
@@ -22,8 +36,10 @@ struct Handover<'a> {
     won: Option<&'a Record>,
     /// The new leader's first campaign since it last heard a leader, or the record that gave up a view.
     asked: Option<&'a Record>,
-    /// When the new leader last heard a leader.
-    heard: Option<Time>,
+    /// The new leader's last contact with a leader.
+    heard: Option<&'a Record>,
+    /// Whether records are missing after that contact, or after the first campaign.
+    has_gap: bool,
     /// Whether a step of the scenario fired the new leader's timer.
     by_hand: bool,
     /// Whether the new leader was told to campaign.
@@ -32,6 +48,8 @@ struct Handover<'a> {
     fate: Option<&'static str>,
     /// Whether the link from old to new leader was cut.
     cut: Option<bool>,
+    /// The records of that fate and of that cut.
+    faults: Vec<&'a Record>,
 }
 
 /// Explains why leadership passed from `before` to `now`. `newest_first` are the records up to the cursor.
@@ -42,7 +60,7 @@ pub fn why_changed<'a>(
     protocol: ProtocolName,
     before: NodeId,
     now: NodeId,
-) -> Option<Answer> {
+) -> Option<Change> {
     let mut found = Handover::default();
     for record in newest_first {
         if found.won.is_none() {
@@ -50,7 +68,7 @@ pub fn why_changed<'a>(
             continue;
         }
         // The old leader's last messages may arrive after its failure, but not long after.
-        let is_over = found.heard.is_some_and(|heard| record.at.0.saturating_add(IN_FLIGHT.0) < heard.0);
+        let is_over = found.heard.is_some_and(|heard| record.at.0.saturating_add(IN_FLIGHT.0) < heard.at.0);
         if is_over || record.node == Some(before) && begins_to_lead(record, before) {
             break;
         }
@@ -68,7 +86,17 @@ pub fn why_changed<'a>(
         let sentences: Vec<String> = [fate, gave_up, Some(sentence)].into_iter().flatten().collect();
         Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
     };
-    Some(Answer { record: found.asked.unwrap_or(won).id, explanation })
+    // The campaign begins with a timer. What set that timer is a long series of heartbeats.
+    let is_timer = |link: &Link| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
+    let campaign = chain(won.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
+    let steps = campaign.iter().position(is_timer).map_or(CAMPAIGN, |timer| timer.min(CAMPAIGN));
+    let mut causes: Vec<Link> = campaign.into_iter().skip(1).take(steps).collect();
+    for record in found.asked.into_iter().chain(found.faults).chain(found.heard) {
+        let place = causes.iter().position(|link| link.at < record.at).unwrap_or(causes.len());
+        let explanation = explain(record, protocol, &lookup);
+        causes.insert(place, Link { id: record.id, at: record.at, node: record.node, explanation });
+    }
+    Some(Change { at: won.at, explanation, causes })
 }
 
 /// Whether the record says that `node` begins to lead.
@@ -85,23 +113,31 @@ impl<'a> Handover<'a> {
         let of_both = |cut: &[(Endpoint, Endpoint)]| cut.contains(&(Endpoint::Node(before), Endpoint::Node(now)));
         let node = record.node;
         match &record.body {
-            Body::LinksCut { cut } if self.cut.is_none() && self.asked.is_some() => self.cut = Some(of_both(cut)),
+            _ if restates(record) => {}
+            Body::Gap { .. } => self.has_gap = true,
+            Body::LinksCut { cut } if self.cut.is_none() && self.asked.is_some() => {
+                self.cut = Some(of_both(cut));
+                self.faults.extend(of_both(cut).then_some(record));
+            }
             Body::ConditionChanged { .. } => {
                 let ran_out = |asked: &Record| asked.cause.is_some_and(|cause| follows(cause, record.id));
                 self.by_hand |= node == Some(now) && self.asked.is_some_and(ran_out);
             }
-            Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed"),
-            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} stopped by itself"),
-            Body::Paused if node == Some(before) => self.note_fate("{before} was paused"),
-            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} lies"),
+            Body::Crashed { .. } if node == Some(before) && lost_sight(record) => {
+                self.note_fate("{before} left the relay", record)
+            }
+            Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed", record),
+            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} stopped by itself", record),
+            Body::Paused if node == Some(before) => self.note_fate("{before} was paused", record),
+            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} lies", record),
             _ => {}
         }
-        let unheard = node == Some(now) && self.heard.is_none();
+        let unheard = node == Some(now) && self.heard.is_none() && !self.has_gap;
         match succession(record) {
-            Some(Succession::SteppedDown(why)) if node == Some(before) => self.note_fate(why),
+            Some(Succession::SteppedDown(why)) if node == Some(before) => self.note_fate(why, record),
             Some(Succession::Campaigned) if unheard => self.asked = Some(record),
             Some(Succession::HandedOver) if unheard => self.handed_over = true,
-            Some(Succession::HeardLeader) if unheard => self.heard = Some(record.at),
+            Some(Succession::HeardLeader) if unheard => self.heard = Some(record),
             // The first replica that gave up has the reason.
             Some(Succession::GaveUp) => self.asked = Some(record),
             _ => {}
@@ -109,15 +145,16 @@ impl<'a> Handover<'a> {
     }
 
     /// Keeps the old leader's last event before another node reacted.
-    fn note_fate(&mut self, template: &'static str) {
-        if self.asked.is_some() {
-            self.fate.get_or_insert(template);
+    fn note_fate(&mut self, template: &'static str, record: &'a Record) {
+        if self.asked.is_some() && self.fate.is_none() {
+            self.fate = Some(template);
+            self.faults.push(record);
         }
     }
 
     fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
-        let silence = self.asked.zip(self.heard).map(|(asked, heard)| Span((asked.at - heard).0 / 1_000 * 1_000));
-        let fate = self.fate.or((self.cut == Some(true)).then_some("The network keeps {before} from {now}"));
+        let silence = self.asked.zip(self.heard).map(|(asked, heard)| Span((asked.at - heard.at).0 / 1_000 * 1_000));
+        let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
         let template = match (fate, silence) {
             _ if self.handed_over => "{before} handed leadership to {now}, which {campaigned} at once.",
             (None, _) if self.by_hand => "{now}'s timer was made to run out, and it {campaigned}.",

@@ -6,14 +6,17 @@ use crate::view::View;
 
 /// Explains why `before` no longer leads at the end of a scenario.
 fn told(scenario: &str, before: u32) -> String {
+    change(scenario, before).explanation.sentence
+}
+
+fn change(scenario: &str, before: u32) -> Change {
     let mut run = Run::new(&Scenario::from_toml(scenario).expect("a scenario")).expect("it can run");
     run.run_to_end();
     let records = run.take_records();
     let view: View = run.simulation().view();
     let now = view.leader().expect("somebody leads");
     let lookup = |id| records.iter().find(|record| record.id == id);
-    let told = why_changed(records.iter().rev(), lookup, view.runs(), NodeId(before), now).expect("it is told");
-    told.explanation.sentence
+    why_changed(records.iter().rev(), lookup, view.runs(), NodeId(before), now).expect("it is told")
 }
 
 /// A scenario of five Raft nodes with these steps.
@@ -36,6 +39,14 @@ fn the_crash_of_the_old_leader_comes_first_then_the_silence_then_the_votes() {
     assert!(rest.contains(" ms and asked for votes. It won term ") && rest.contains(" votes: n"), "{sentence}");
     let paused = told(&raft("[[step]]\nat = \"1s\"\npause = \"leader\"\n"), first.0);
     assert!(paused.starts_with(&format!("{first} was paused; n")), "{paused}");
+
+    let cut = change(&raft("[[step]]\nat = \"1s\"\npartition = [[\"leader\"]]\n"), first.0);
+    let sentence = &cut.explanation.sentence;
+    assert!(sentence.starts_with(&format!("The link from {first} to n")), "{sentence}");
+    let causes: Vec<&str> = cut.causes.iter().map(|link| link.explanation.sentence.as_str()).collect();
+    let place = |words: &str| causes.iter().position(|cause| cause.contains(words)).expect(words);
+    assert!(place("for its vote") < place("timer ran out") && place("timer ran out") < place("Network split"));
+    assert!(cut.causes.is_sorted_by(|later, earlier| later.at >= earlier.at), "{causes:?}");
 }
 
 #[test]

@@ -11,18 +11,17 @@ use super::{Lifecycle, Owner};
 
 impl Owner {
     pub(super) fn record_cuts(&mut self) {
-        self.has_cut = true;
         let cut: Vec<_> = self.cut.iter().copied().collect();
-        self.record(None, None, Body::LinksCut { cut: cut.clone() });
+        self.last_cut = Some(self.record(None, None, Body::LinksCut { cut: cut.clone() }));
         self.publish();
         self.link.send(&Frame::Links { cut });
     }
 
     /// What the host knows and no node says.
     pub(super) fn record_state(&mut self) {
-        // The page would report a healed network.
-        if self.has_cut {
-            self.record(None, None, Body::LinksCut { cut: self.cut.iter().copied().collect() });
+        // The cause tells readers that the links changed earlier, and not now.
+        if self.last_cut.is_some() {
+            self.record(None, self.last_cut, Body::LinksCut { cut: self.cut.iter().copied().collect() });
         }
         for node in self.cluster.nodes.clone() {
             if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {

@@ -80,15 +80,23 @@ fn a_live_leader_whose_disk_hangs_is_replaced() {
 }
 
 #[test]
-fn a_wrong_token_is_refused_in_one_line() {
+fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
     browse_live(Look::WIDE, async |page, server| {
         let (address, _) = server.live.split_once("&token=").expect("the printed address holds a token");
-        page.visit(&format!("{address}&token=wrong")).await;
+        page.visit(&format!("{}#live", server.page)).await;
+        page.write("live-link", &format!("{address}&token=wrong")).await;
+        page.screenshot("wide-dark-live-door").await;
+        page.click("join").await;
         let refused = page.until("the refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
         assert_eq!(refused.notices.len(), 1, "{:?}", refused.notices);
         assert!(refused.notices[0].text.contains("token"), "{:?}", refused.notices);
-        page.wait_for("return document.querySelector('[data-testid=live]').textContent.includes('refused')").await;
         page.screenshot("wide-dark-live-refused").await;
+
+        page.write("live-link", &format!("live cluster  {}", server.live)).await;
+        page.click("join").await;
+        page.until_address("the token leaves the address", |address| address.ends_with("#live")).await;
+        page.reload().await;
+        page.until("a leader", |seen| seen.leader().is_some()).await;
     });
 }
 

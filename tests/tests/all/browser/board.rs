@@ -68,7 +68,7 @@ async fn tell(page: &Page, server: &Server) {
     go_to(page, 0.1).await;
     for grid in grids(page).await {
         assert_eq!(grid.says, "view 0, primary n1");
-        assert!(grid.groups[0].starts_with("sequence number s1: 1 request, "), "{grid:?}");
+        assert!(grid.groups[0].starts_with("sequence number 1: 1 request, "), "{grid:?}");
         assert!(grid.counts.len() == 2 && grid.heard >= 5, "{grid:?}");
     }
 

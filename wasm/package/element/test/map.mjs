@@ -44,7 +44,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
   await press("Enter", "Escape");
   assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
-  while (!(await page.locator("#procedure").innerText()).includes("serves it")) {
+  while (!(await page.locator("#procedure").innerText()).includes("took over at")) {
     const before = await page.locator("#clock").innerText();
     await press(".");
     await page.locator("#clock").filter({ hasNotText: before }).waitFor();
@@ -74,7 +74,7 @@ inTab("an agent that is dragged with the mouse moves in six steps", async (page)
   await page.mouse.move(to.x, to.y, { steps: 3 });
   await page.mouse.up();
   await button(page, "Play").click();
-  await page.locator("#procedure").getByText("n9 serves it").waitFor();
+  await page.locator("#procedure").getByText("n9 took over at").waitFor();
   assert.equal(await page.locator('#procedure [data-state="reached"]').count(), 6);
   await button(page, "Undo the last action").click();
   await holder(page, "a1", 4).waitFor();

@@ -68,6 +68,17 @@ inTab("dropped logs show their leaders and the proving lines, and no request lea
   assert.deepEqual(requests.filter((request) => !own.test(request)), []);
 }, WIDE);
 
+inTab("a reload opens the story again, until the user lets the browser forget it", async (page) => {
+  await open(page, LOGS);
+  await page.getByTestId("forget").waitFor();
+  await page.reload();
+  await page.getByTestId("forget").waitFor();
+  assert.deepEqual(await leaders(page), LEADERS);
+  await page.getByTestId("forget").click();
+  await page.getByText("keeps no copy").waitFor();
+  assert.equal(await page.evaluate(async () => (await import("./story-files.js")).kept()), undefined);
+}, WIDE);
+
 inTab("keys, the wheel and a drag move through a story", async (page) => {
   await open(page, LOGS);
   const whole = await ruler(page);

@@ -17,6 +17,7 @@ const PAGE: usize = 50;
 pub struct Props {
     pub index: Index,
     pub selected: Option<Finding>,
+    pub kept: Option<bool>,
     pub on: On,
 }
 
@@ -28,6 +29,11 @@ pub fn Answer(props: &Props) -> Html {
         <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
             <h2>{ words::headline(story) }</h2>
             <p class="quiet">{ words::extent(story) }</p>
+            if let Some(is_kept) = props.kept {
+                <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
+                    if is_kept { <button data-testid="forget" onclick={|_| crate::js::forget_files()}>{ words::FORGET }</button> }
+                </p>
+            }
             { sentences(words::PROBLEMS, "problems", &story.problems) }
             { checks(props, words::VIOLATIONS, true) }
             { leaders(props) }

@@ -26,7 +26,7 @@ pub fn page(model: &Model, on: &On) -> Html {
             <section aria-label={words::NOTICE} aria-live="polite">{ model.notice.as_ref().map(|notice| banner(notice, on)).unwrap_or_default() }</section>
             if let Some(view) = &model.view {
                 <main class="told">
-                    <answer::Answer index={view.index.clone()} selected={view.selected} on={on.clone()} />
+                    <answer::Answer index={view.index.clone()} selected={view.selected} kept={view.kept} on={on.clone()} />
                     <picture::Picture view={view.clone()} on={on.clone()} />
                     { now::now(view, on) }
                 </main>

@@ -1,0 +1,245 @@
+//! The past that a room keeps after its ring has forgotten it.
+//!
+//! A *turn* is a fault, or a change of term or leader. The chronicle keeps every record near a turn, so a late observer
+//! can ask why it happened. Of the other records it keeps those that a correct view needs at that time.
+//!
+//! The stream hands over one *chapter* at a time: the records from one request for the nodes' states to the next. A
+//! chapter begins with those states, so it can be read without the one before. The chronicle skips a chapter that is
+//! far from all turns, and forgets its oldest chapter when it is full.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::record::{Body, Record, Role};
+use quorumscope_core::types::{NodeId, Span, Term, Time};
+use quorumscope_core::wire::{Batch, MAX_MEMBERS};
+
+/// Records that a chronicle holds: some thirty turns of three idle nodes.
+const MAX_RECORDS: usize = 32_768;
+
+/// Bytes that a chronicle holds.
+const MAX_BYTES: usize = 16 << 20;
+
+/// How long before a turn all records are kept: the last heartbeats fit.
+const BEFORE: Span = Span::from_secs(1);
+
+/// How long after a turn: the first commit of a new leader fits.
+const AFTER: Span = Span(500_000);
+
+/// What a record means for the chronicle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A fault, or a change of term or leader.
+    Turn,
+    /// It changes the view for good.
+    Lasting,
+    /// The next status of this node replaces it.
+    Status(NodeId),
+    /// A message, a timer or a note.
+    Passing,
+}
+
+/// An encoded record of the stream.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) position: u64,
+    pub(crate) at: Time,
+    pub(crate) kind: Kind,
+    pub(crate) bytes: Bytes,
+}
+
+/// What an observer reads at once: a gap, the lasting records within it, and the records near the next turns.
+#[derive(Debug)]
+pub(crate) struct Part {
+    /// When the gap begins.
+    pub(crate) at: Time,
+    /// The number of records that the gap lacks.
+    pub(crate) missing: u64,
+    pub(crate) records: Vec<Entry>,
+    /// The position after the part.
+    pub(crate) next: u64,
+}
+
+/// The kept chapters.
+#[derive(Debug, Default)]
+pub(crate) struct Chronicle {
+    /// Each record, and whether it is near a turn.
+    records: VecDeque<(Entry, bool)>,
+    /// The number of records in each chapter.
+    chapters: VecDeque<usize>,
+    bytes: usize,
+    last_turn: Option<Time>,
+    /// Each node's term, and whether it leads.
+    standings: BTreeMap<NodeId, (Term, bool)>,
+}
+
+impl Chronicle {
+    /// The kind of the stream's next record.
+    pub(crate) fn kind_of(&mut self, record: &Record) -> Kind {
+        match (&record.body, record.node) {
+            (Body::Status(status), Some(node)) => {
+                if self.standings.len() > MAX_MEMBERS {
+                    self.standings.clear();
+                }
+                let standing = (status.term, status.role == Role::Leader);
+                if self.standings.insert(node, standing) == Some(standing) { Kind::Status(node) } else { Kind::Turn }
+            }
+            // With a cause, these only repeat a condition among the states that begin a chapter.
+            (Body::LinksCut { .. } | Body::Paused, _) if record.cause.is_some() => Kind::Lasting,
+            (
+                Body::LinksCut { .. }
+                | Body::Paused
+                | Body::Resumed
+                | Body::Crashed { .. }
+                | Body::Broke { .. }
+                | Body::Started { .. }
+                | Body::ConditionChanged { .. },
+                _,
+            ) => Kind::Turn,
+            (
+                Body::NodeState(_)
+                | Body::WriteBegan(_)
+                | Body::Written { .. }
+                | Body::AppliedThrough { .. }
+                | Body::ClockChanged { .. }
+                | Body::Told { .. }
+                | Body::Gap { .. },
+                _,
+            ) => Kind::Lasting,
+            _ => Kind::Passing,
+        }
+    }
+
+    /// Takes a chapter. `turns` are the times of its own turns and of later ones, in order.
+    pub(crate) fn add<'a>(&mut self, chapter: impl Iterator<Item = &'a Entry>, turns: &[Time]) {
+        let mut marked = Vec::new();
+        for entry in chapter {
+            if entry.kind == Kind::Turn {
+                self.last_turn = Some(entry.at);
+            }
+            let next = turns.get(turns.partition_point(|turn| *turn < entry.at));
+            let follows = self.last_turn.is_some_and(|turn| entry.at - turn <= AFTER);
+            marked.push((entry, follows || next.is_some_and(|turn| *turn - entry.at <= BEFORE)));
+        }
+        if !marked.iter().any(|(_, is_near)| *is_near) {
+            return;
+        }
+        // Backwards, so that a node's last status before a turn is the one that stays.
+        let mut has_status = BTreeSet::new();
+        let stays = |(entry, is_near): &(&Entry, bool)| match entry.kind {
+            _ if *is_near => {
+                has_status.clear();
+                true
+            }
+            Kind::Turn | Kind::Lasting => true,
+            Kind::Status(node) => has_status.insert(node),
+            Kind::Passing => false,
+        };
+        let kept: Vec<_> = marked.into_iter().rev().filter(stays).collect();
+        self.chapters.push_back(kept.len());
+        self.bytes += kept.iter().map(|(entry, _)| entry.bytes.len()).sum::<usize>();
+        self.records.extend(kept.into_iter().rev().map(|(entry, is_near)| (entry.clone(), is_near)));
+        while (self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES)
+            && let Some(oldest) = self.chapters.pop_front()
+        {
+            self.bytes -= self.records.drain(..oldest).map(|(entry, _)| entry.bytes.len()).sum::<usize>();
+        }
+    }
+
+    /// The part that begins at the position `from`. The ring goes on at the position `end`, at the time `ends_at`.
+    pub(crate) fn read(&self, from: u64, end: u64, ends_at: Time) -> Part {
+        let first = self.records.partition_point(|(entry, _)| entry.position < from);
+        let mut rest = self.records.range(first..).peekable();
+        let mut records = Vec::new();
+        while let Some((entry, _)) = rest.next_if(|(_, is_near)| !is_near) {
+            records.push(entry.clone());
+        }
+        let mut next = rest.peek().map_or(end.max(from), |(entry, _)| entry.position);
+        let missing = (next - from).saturating_sub(records.len() as u64);
+        while let Some((entry, _)) = rest.next_if(|(entry, is_near)| *is_near && entry.position == next) {
+            records.push(entry.clone());
+            next += 1;
+        }
+        let at = self.records.get(first.saturating_sub(1)).map_or(ends_at, |(entry, _)| entry.at);
+        Part { at, missing, records, next }
+    }
+}
+
+impl Part {
+    /// Its records as frames.
+    pub(crate) fn frames(&self) -> Vec<Bytes> {
+        let (mut frames, mut batch, mut at) = (Vec::new(), Batch::default(), self.at);
+        for entry in &self.records {
+            if !batch.push(&entry.bytes) {
+                frames.push(std::mem::take(&mut batch).finish(at));
+                batch.push(&entry.bytes);
+            }
+            at = entry.at;
+        }
+        frames.extend((!batch.is_empty()).then(|| batch.finish(at)));
+        frames
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::record::NodeStatus;
+    use quorumscope_core::types::{Mono, RecordId};
+
+    use super::*;
+
+    const N1: NodeId = NodeId(1);
+
+    /// Records of these kinds from a position on, a second apart.
+    fn chapter(first: u64, kinds: &[Kind], bytes: &Bytes) -> Vec<Entry> {
+        let entry = |(position, kind): (u64, &Kind)| Entry {
+            position,
+            at: Time(position * 1_000_000),
+            kind: *kind,
+            bytes: bytes.clone(),
+        };
+        (first..).zip(kinds).map(entry).collect()
+    }
+
+    fn add(chronicle: &mut Chronicle, chapter: &[Entry]) {
+        let turns: Vec<Time> = chapter.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
+        chronicle.add(chapter.iter(), &turns);
+    }
+
+    #[test]
+    fn only_a_change_of_term_or_leader_makes_a_status_a_turn() {
+        let mut chronicle = Chronicle::default();
+        let mut kind = |term, role| {
+            let body = Body::Status(NodeStatus { term: Term(term), role, ..NodeStatus::default() });
+            let id = RecordId { origin: N1, sequence: 1 };
+            chronicle.kind_of(&Record { id, cause: None, at: Time(0), node: Some(N1), mono: Mono(0), body })
+        };
+        kind(1, Role::Follower);
+        assert_eq!([kind(1, Role::PreCandidate), kind(1, Role::Follower)], [Kind::Status(N1); 2]);
+        assert_eq!([kind(2, Role::Candidate), kind(2, Role::Leader), kind(2, Role::Follower)], [Kind::Turn; 3]);
+    }
+
+    #[test]
+    fn a_turn_keeps_the_state_before_it_and_a_calm_chapter_becomes_a_gap() {
+        use Kind::{Lasting, Passing, Status, Turn};
+        let (mut chronicle, none) = (Chronicle::default(), Bytes::new());
+        add(&mut chronicle, &chapter(0, &[Lasting, Passing, Status(N1)], &none));
+        add(&mut chronicle, &chapter(3, &[Lasting, Status(N1), Status(N1), Passing, Passing, Turn, Passing], &none));
+        let part = chronicle.read(0, 10, Time(10_000_000));
+        let positions: Vec<u64> = part.records.iter().map(|entry| entry.position).collect();
+        assert_eq!((part.missing, positions, part.next), (5, vec![3, 5, 7, 8], 9));
+        let rest = chronicle.read(9, 10, Time(10_000_000));
+        assert_eq!((rest.at, rest.missing, rest.records.len(), rest.next), (Time(8_000_000), 1, 0, 10));
+    }
+
+    #[test]
+    fn a_full_chronicle_forgets_whole_chapters_and_counts_them_as_missing() {
+        let (mut chronicle, large) = (Chronicle::default(), Bytes::from(vec![0; MAX_BYTES / 5]));
+        for first in [0, 2, 4] {
+            add(&mut chronicle, &chapter(first, &[Kind::Lasting, Kind::Turn], &large));
+        }
+        assert!(chronicle.bytes <= MAX_BYTES);
+        let part = chronicle.read(0, 6, Time(6_000_000));
+        assert_eq!((part.missing, part.records.len(), part.next), (2, 4, 6));
+    }
+}

@@ -1,0 +1,49 @@
+//! The page that `#live` shows while no cluster has let it in.
+
+use yew::prelude::*;
+
+use crate::js;
+use crate::source::live::pasted;
+use crate::words::live as words;
+
+/// The props of the page.
+#[derive(PartialEq, Properties)]
+pub struct Props {
+    /// Why the last attempt to join failed; empty if there was none.
+    pub problem: String,
+}
+
+/// Says what a live cluster is and how to start one, and takes its link.
+#[function_component]
+pub fn Door(props: &Props) -> Html {
+    let is_wrong = use_state(|| false);
+    let join = {
+        let is_wrong = is_wrong.clone();
+        Callback::from(move |event: SubmitEvent| {
+            event.prevent_default();
+            let typed = js::text_of("#live-link");
+            let link = pasted(&typed);
+            is_wrong.set(link.is_none());
+            link.into_iter().for_each(js::tab::go);
+        })
+    };
+    html! {
+        <main class="door" data-testid="door">
+            <h2>{ words::TITLE }</h2>
+            <p>{ words::WHAT }</p>
+            if !props.problem.is_empty() { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
+            <ol>
+                <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
+                <li><label for="live-link">{ words::PASTE }</label>
+                    <form onsubmit={join}>
+                        <input id="live-link" data-testid="live-link" placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
+                        <button class="primary" data-testid="join">{ words::JOIN }</button>
+                    </form>
+                    if *is_wrong { <p class="problem" role="alert">{ words::NO_LINK }</p> }
+                    <p class="quiet">{ words::TOKEN }</p>
+                </li>
+            </ol>
+            <p class="ways"><a href="docs/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>
+        </main>
+    }
+}

@@ -1,0 +1,50 @@
+//! Text for the way into a live cluster, and for the limits of what it has sent.
+
+use quorumscope_core::types::Time;
+
+use super::inspector::at;
+
+/// The heading of the page without a cluster.
+pub const TITLE: &str = "Watch a real cluster";
+/// What the live view is.
+pub const WHAT: &str = "The laboratory simulates its nodes. Here real nodes run on your machine, and the page draws what they report. Crash one or cut a link, and read why the leader changed.";
+/// The first step.
+pub const START: &str = "Start three nodes";
+/// Its command.
+pub const COMMAND: &str = "quorumscope serve";
+/// The other way to start them.
+pub const OR_RUN: &str = "In the repository, ./run does the same. If either serves this page, its nodes run already.";
+/// The second step, and the name of its field.
+pub const PASTE: &str = "Paste the link that it prints after “live cluster”";
+/// The field's placeholder.
+pub const EXAMPLE: &str = "http://127.0.0.1:8080/#live=…&token=…";
+/// Opens the link.
+pub const JOIN: &str = "Join";
+/// Why a link is needed.
+pub const TOKEN: &str = "The link holds a token that lets you crash nodes, so the server gives it to no page. This tab remembers it until you close the tab.";
+/// The text in the field is no such link.
+pub const NO_LINK: &str = "This is not the link of a live cluster. Copy all of it, from http to the end of the token.";
+/// The link to the manual.
+pub const OWN_NODES: &str = "Watch nodes that you run yourself";
+/// The link to the laboratory.
+pub const SIMULATE: &str = "Simulate a cluster instead";
+/// The relay did not accept a connection.
+pub const NO_ANSWER: &str = "No cluster answers at this address. Start one, and open the link that it prints.";
+
+/// A reason that the relay gave, as a sentence.
+#[must_use]
+pub fn refused(reason: &str) -> String {
+    format!("The cluster refused this page: {reason}.")
+}
+
+/// The connection has ended.
+#[must_use]
+pub fn gone(last: Time) -> String {
+    format!("The connection ended at {}. Nothing here is newer, and you can still go back in time.", at(last))
+}
+
+/// The cursor stands where records are missing.
+#[must_use]
+pub fn gap((from, to): (Time, Time)) -> String {
+    format!("Records from {} to {} are missing, so numbers here may be as old as {0}.", at(from), at(to))
+}
