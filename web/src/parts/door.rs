@@ -1,5 +1,6 @@
 //! The page that `#live` shows while no cluster has let it in.
 
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
 use crate::js;
@@ -16,12 +17,12 @@ pub struct Props {
 /// Says what a live cluster is and how to start one, and takes its link.
 #[function_component]
 pub fn Door(props: &Props) -> Html {
-    let is_wrong = use_state(|| false);
+    let (field, is_wrong) = (use_node_ref(), use_state(|| false));
     let join = {
-        let is_wrong = is_wrong.clone();
+        let (field, is_wrong) = (field.clone(), is_wrong.clone());
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
-            let typed = js::text_of("#live-link");
+            let typed = field.cast::<HtmlInputElement>().map(|field| field.value()).unwrap_or_default();
             let link = pasted(&typed);
             is_wrong.set(link.is_none());
             link.into_iter().for_each(js::tab::go);
@@ -36,7 +37,7 @@ pub fn Door(props: &Props) -> Html {
                 <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
                 <li><label for="live-link">{ words::PASTE }</label>
                     <form onsubmit={join}>
-                        <input id="live-link" data-testid="live-link" placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
+                        <input ref={field} id="live-link" data-testid="live-link" placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_wrong.to_string()} />
                         <button class="primary" data-testid="join">{ words::JOIN }</button>
                     </form>
                     if *is_wrong { <p class="problem" role="alert">{ words::NO_LINK }</p> }
