@@ -9,12 +9,17 @@ import anchor from "markdown-it-anchor";
 import * as pagefind from "pagefind";
 import { menu, pages } from "./contents.js";
 import { reference } from "./generated.js";
-import { list, root } from "./sources.js";
+import { list, read, root } from "./sources.js";
 
 /** The site moves to dist/docs when it is complete, because `./run` serves that folder meanwhile. */
 const STAGING = "target/docs.new";
 const output = join(root, STAGING);
 const images = new Map();
+/** The markup of all pages. Node would not take the file for a module by its name. */
+const shell = await import(`data:text/javascript,${encodeURIComponent(read("web/static/shell-parts.js"))}`);
+
+/** A link to the source of one of these pages opens the page. */
+const APPLICATIONS = { "web/index.html": "", "web/static/story.html": "story.html", "web/static/map.html": "map.html" };
 
 /** Turns a link between files of the repository into a relative link of the site. "/" is the site's root. */
 function resolve(href, { source, base }) {
@@ -23,6 +28,7 @@ function resolve(href, { source, base }) {
   const [, file, fragment] = href.match(/^([^#]*?)\/?(#.*|)$/);
   const path = posix.join(posix.dirname(source), file);
   const page = pages.find((page) => page.source === path) ?? pages.find((page) => page.source?.startsWith(`${path}/`));
+  if (path in APPLICATIONS) return `${base}../${APPLICATIONS[path]}${fragment}`;
   if (page && (page.source === path || path.startsWith("docs/"))) return base + page.url + fragment;
   if (!existsSync(join(root, path))) throw new Error(`${source} links to ${href}, which does not exist`);
   return `${reference.repository}/blob/main/${path}${fragment}`;
@@ -63,11 +69,13 @@ function config(eleventy) {
   for (const { url, source, title, markdown } of pages) {
     const position = order.findIndex((entry) => entry.url === url);
     const listed = position < 0 ? posix.join(posix.dirname(url), "index.html") : url;
+    const base = "../".repeat(url.split("/").length - 1) || "./";
     eleventy.addTemplate(url.replace(/html$/, "md"), markdown, {
       layout: "layout.njk",
       templateEngineOverride: "md",
       permalink: url,
-      base: "../".repeat(url.split("/").length - 1) || "./",
+      base,
+      header: shell.header(`${base}../`, "docs"),
       menu: menu.map((section) => ({ ...section, open: section.entries.some((entry) => entry.url === listed) })),
       previous: position < 0 ? order.find((entry) => entry.url === listed) : order[position - 1],
       next: position < 0 ? undefined : order[position + 1],

@@ -4,23 +4,20 @@
 //! one frame after another; while paused, nothing runs. `address` handles links, and `caption` the line below the
 //! picture and its notices.
 
-use web_sys::{Element, KeyboardEvent};
+use web_sys::Element;
 use yew::prelude::*;
 
-use crate::js::{self, FrameTimes, Keys, SizeWatch};
-use crate::keys;
+use crate::js::{self, FrameTimes, SizeWatch};
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
-use crate::parts::help::help;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
-use crate::parts::share::share;
 use crate::parts::stage::Stage;
 use crate::parts::timeline::TimelineBar;
-use crate::parts::{bar, board, inspector, lanes, lesson, table};
+use crate::parts::{board, inspector, lanes, lesson, table};
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::Pace;
 use crate::scene::room::Room;
@@ -32,9 +29,7 @@ use crate::words::{inspect, regions};
 mod address;
 mod caption;
 mod files;
-
-/// The storage key of the theme. `index.html` reads it too.
-const THEME: &str = "quorumscope.theme";
+mod shell;
 
 /// The storage key of the learner's progress in each lesson.
 const PROGRESS: &str = "quorumscope.lessons";
@@ -73,7 +68,8 @@ pub struct App {
     wanted: Option<&'static str>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
-    keys: Option<Keys>,
+    /// The place for the signs in the help sheet.
+    help: Option<Element>,
     focus: js::focus::Focus,
     frames: FrameTimes,
     ticking: bool,
@@ -88,8 +84,8 @@ pub enum Message {
     Action(Action),
     /// A frame is due.
     Frame(f64),
-    /// A key was pressed.
-    Key(KeyboardEvent),
+    /// A key or a button of the shell has sent this command and this value.
+    Command(String, String),
     /// The ring was resized.
     RingSize(Size),
     /// The timeline was resized.
@@ -119,8 +115,6 @@ impl Component for App {
     type Properties = worker::Props;
 
     fn create(context: &Context<Self>) -> Self {
-        // `index.html` has chosen the theme, before anything was painted.
-        let dark = js::is_there("[data-theme=dark]");
         let pace = pace(js::media(LESS_MOTION));
         let link = context.link().clone();
         js::watch_media(LESS_MOTION, move |still| link.send_message(Message::Still(still)));
@@ -128,6 +122,8 @@ impl Component for App {
         js::watch_fragment(move || link.send_message(Message::Address));
         let link = context.link().clone();
         js::files::watch_drops(move |file| link.send_message(Message::File(file)));
+        let link = context.link().clone();
+        js::shell::watch_commands(move |name, value| link.send_message(Message::Command(name, value)));
         let on = context.link().callback(Message::Action);
         let answer: Callback<Answer> = on.reform(Action::Answered);
         let attached = live::Attachment::from_fragment(&js::fragment());
@@ -136,7 +132,7 @@ impl Component for App {
             None => worker::open(context.props(), answer),
         };
         let mut app = Self {
-            model: Model::new(source.offers(), dark, pace),
+            model: Model::new(source.offers(), pace),
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
@@ -157,7 +153,7 @@ impl Component for App {
             address: address::Address::default(),
             wanted: None,
             answered: false,
-            keys: None,
+            help: None,
             focus: js::focus::Focus::watch(),
             frames: FrameTimes::default(),
             ticking: false,
@@ -182,25 +178,7 @@ impl Component for App {
                 self.last_frame = Some(now);
                 self.act(context, Action::Frame(elapsed));
             }
-            // In a dialog, Escape closes the dialog instead.
-            Message::Key(event)
-                if event.key() == "Escape"
-                    && dialog(self.model.sheet).is_none()
-                    && js::leave_field(&["INPUT", "SELECT"]) => {}
-            Message::Key(event) => {
-                if let Some(command) = keys::command(&event, &self.model) {
-                    event.prevent_default();
-                    match command {
-                        keys::Command::Do(action) => self.act(context, action),
-                        keys::Command::Focus(selector, sheet) => {
-                            if sheet.is_some() {
-                                self.act(context, Action::Sheet(sheet));
-                            }
-                            self.wanted = Some(selector);
-                        }
-                    }
-                }
-            }
+            Message::Command(name, value) => self.obey(context, &name, &value),
             Message::Forget(number) => self.forget(context, number),
             Message::Address => self.follow_the_address(context),
             Message::WriteAddress => self.write_address_now(),
@@ -246,10 +224,7 @@ impl Component for App {
         let focus = self.focus.clone();
         html! {
             <div class={classes!("app", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
-                <header class="bar" {inert} aria-label={regions::BAR}>
-                    { part(bar::Props { name: name.clone(), scenario: model.scenario.clone(), live, gone: model.gone, views: shown, has_two: model.has_two, lecture: model.lecture, board: kind, dark: model.dark, list: model.list.clone(), progress: model.progress.clone(),
-                        reseed: self.reseed.clone(), on: self.on.clone() }, bar::bar) }
-                </header>
+                { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
                     { part(lesson::Props { name, live, lesson: model.lesson(), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
@@ -280,8 +255,6 @@ impl Component for App {
                         strip={self.strip.clone()} on={self.on.clone()} />
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
-                if model.sheet == Some(Sheet::Help) { { help(&self.on) } }
-                if model.sheet == Some(Sheet::Share) { { share(model, &self.on) } }
                 if model.blank { { self.blank() } }
                 <Glossary />
             </div>
@@ -290,8 +263,6 @@ impl Component for App {
 
     fn rendered(&mut self, context: &Context<Self>, first: bool) {
         if first {
-            let link = context.link().clone();
-            self.keys = Keys::listen(move |event| link.send_message(Message::Key(event)));
             let (link, of_stage) = (context.link().clone(), context.link().clone());
             let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
             let stage = watch(&self.stage, move |size| of_stage.send_message(Message::StageSize(size)));
@@ -355,11 +326,6 @@ impl App {
         for effect in self.model.update(action) {
             match effect {
                 Effect::Ask(request) => self.source.ask(request),
-                Effect::KeepTheme { dark } => {
-                    let theme = if dark { "dark" } else { "light" };
-                    js::set_root_attribute("data-theme", theme);
-                    js::keep(THEME, theme);
-                }
                 Effect::ShowAnswer => self.answered = true,
                 Effect::KeepProgress(progress) => js::keep(PROGRESS, &progress),
                 Effect::Save => self.save(),

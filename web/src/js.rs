@@ -9,13 +9,14 @@ use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
 use web_sys::{
-    Element, Event, HtmlElement, HtmlInputElement, HtmlSelectElement, HtmlTextAreaElement, KeyboardEvent, MouseEvent,
-    PointerEvent, ScrollIntoViewOptions, ScrollLogicalPosition, SvgElement, Window,
+    Element, Event, HtmlElement, HtmlInputElement, HtmlSelectElement, KeyboardEvent, MouseEvent, PointerEvent,
+    ScrollIntoViewOptions, ScrollLogicalPosition, SvgElement, Window,
 };
 use yew::Callback;
 
 pub mod files;
 pub mod focus;
+pub mod shell;
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
@@ -108,14 +109,6 @@ pub fn leave_field(tags: &[&str]) -> bool {
     field.blur().is_ok()
 }
 
-/// Sets an attribute of the document's root, where the style sheet looks for it.
-pub fn set_root_attribute(name: &str, value: &str) {
-    if let Some(root) = window().and_then(|window| window.document()).and_then(|document| document.document_element()) {
-        // Only an invalid name fails, and the names are ours.
-        let _ = root.set_attribute(name, value);
-    }
-}
-
 /// The value that an earlier visit stored under this name.
 #[must_use]
 pub fn kept(name: &str) -> Option<String> {
@@ -177,23 +170,6 @@ pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
     }
 }
 
-/// The pressed key, unless the focused field or control handles it.
-#[must_use]
-pub fn free_key(event: &KeyboardEvent) -> Option<String> {
-    let key = event.key();
-    let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
-    let tag = target.as_ref().map(Element::tag_name).unwrap_or_default();
-    let taken = match tag.as_str() {
-        "INPUT" | "TEXTAREA" | "SELECT" => key != "Escape",
-        "BUTTON" | "A" | "SUMMARY" => key == " " || key == "Enter",
-        _ => target.is_some_and(|target| {
-            target.has_attribute("data-keys")
-                && (key == "Enter" || (key == " " && target.get_attribute("role").as_deref() == Some("button")))
-        }),
-    };
-    (!taken).then_some(key)
-}
-
 /// Scrolls just enough to show the first element that matches this selector.
 pub fn bring_into_view(selector: &str) {
     if let Some(element) = find(selector) {
@@ -240,15 +216,6 @@ pub fn line(event: &Event) -> String {
     let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
     let line = form.and_then(|form| form.query_selector("input").ok().flatten());
     line.and_then(|line| line.dyn_into::<HtmlInputElement>().ok()).map(|line| line.value()).unwrap_or_default()
-}
-
-/// The value of the text field with this selector; empty if there is none.
-#[must_use]
-pub fn text_of(selector: &str) -> String {
-    find(selector)
-        .and_then(|field| field.dyn_into::<HtmlTextAreaElement>().ok())
-        .map(|field| field.value())
-        .unwrap_or_default()
 }
 
 /// Moves the focus to the first element of this selector.
@@ -328,28 +295,6 @@ impl SizeWatch {
 impl Drop for SizeWatch {
     fn drop(&mut self) {
         self.observer.disconnect();
-    }
-}
-
-/// Listens to key presses anywhere in the window, for as long as it is kept.
-pub struct Keys(Closure<dyn FnMut(KeyboardEvent)>);
-
-impl Keys {
-    /// Calls back with every key press.
-    #[must_use]
-    pub fn listen(callback: impl Fn(KeyboardEvent) + 'static) -> Option<Self> {
-        let closure = Closure::<dyn FnMut(KeyboardEvent)>::new(callback);
-        window()?.add_event_listener_with_callback("keydown", closure.as_ref().unchecked_ref()).ok()?;
-        Some(Self(closure))
-    }
-}
-
-impl Drop for Keys {
-    fn drop(&mut self) {
-        if let Some(window) = window() {
-            // A listener that is gone already needs no removal.
-            let _ = window.remove_event_listener_with_callback("keydown", self.0.as_ref().unchecked_ref());
-        }
     }
 }
 

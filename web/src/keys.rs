@@ -1,103 +1,92 @@
-//! Keyboard shortcuts.
+//! The meaning of the shell's commands in the laboratory.
 //!
-//! A shortcut applies only if no field or control handles the key. The help sheet lists them (`words::help`).
+//! `static/shell-keys.js` has the table of keys. It gives each key a named command, and so do the shell's buttons.
 
 use std::collections::BTreeSet;
 
 use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
-use web_sys::KeyboardEvent;
 
-use crate::js;
 use crate::model::selection::{Selection, Sheet, Tool, Views};
+use crate::model::speed::Speed;
 use crate::model::{Action, Model, Notice};
 use crate::parts::search;
 use crate::words::notice as words;
 
-/// The command that a key triggers.
+/// What the application does for a command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// An action.
     Do(Action),
     /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
+    /// Adds the signs to the help sheet.
+    Help,
+    /// Opens the page that embeds and exports the run.
+    Embed,
+    /// Copies a link. The command's value is its note.
+    Link {
+        /// Whether it opens in lecture mode.
+        lecture: bool,
+    },
 }
 
 /// Selects the next control in a lesson: a choice, or the button that turns the page.
 pub const QUESTION: &str = ".choices:not(.decided) button, #turn";
 
-/// The command for this key press; `None` if the page does not use the key.
+/// The meaning of a command and its value; `None` if it has none now.
 #[must_use]
-pub fn command(event: &KeyboardEvent, model: &Model) -> Option<Command> {
-    // An element behind the blank screen may still have the focus, but it must get no key.
-    if model.blank {
-        return meaning(&event.key(), false, model);
-    }
-    let key = js::free_key(event)?;
-    // A dialog keeps the other keys, because some of them scroll its text.
-    let in_dialog = model.sheet.is_some_and(Sheet::is_dialog);
-    if event.alt_key() || in_dialog && !matches!(key.as_str(), "Escape" | "?") {
-        return None;
-    }
-    if event.ctrl_key() || event.meta_key() {
-        return with_control(&key, event.shift_key(), model);
-    }
-    meaning(&key, event.shift_key(), model)
-}
-
-fn with_control(key: &str, shift: bool, model: &Model) -> Option<Command> {
-    match (key, shift) {
-        ("z", false) if model.can_undo() => Some(Command::Do(Action::Undo)),
-        ("y", false) | ("z" | "Z", true) if model.can_redo() => Some(Command::Do(Action::Redo)),
-        _ => None,
-    }
-}
-
-fn meaning(key: &str, shift: bool, model: &Model) -> Option<Command> {
+pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
         return Some(Command::Do(Action::Blank(false)));
     }
-    let action = match key {
-        // The keys that presenters and their remote controls use.
-        "PageDown" => Action::LeadOn,
-        "PageUp" => Action::PreviousMark,
-        "b" | "B" | "." => Action::Blank(true),
-        "l" | "L" => Action::Lecture(!model.lecture),
-        "i" | "I" => sheet(Sheet::Inspector, model),
-        "n" | "N" if model.search.is_some() => Action::Hit { forward: !shift },
-        "n" | "N" if model.sheet == Some(Sheet::Lesson) => Action::Sheet(None),
-        "n" | "N" => return Some(Command::Focus(QUESTION, Some(Sheet::Lesson))),
-        " " => Action::TogglePlay,
-        "ArrowRight" if shift => Action::NextMark,
-        "ArrowLeft" if shift => Action::PreviousMark,
-        "ArrowRight" => Action::StepForward,
-        "ArrowLeft" => Action::StepBack,
-        "Home" => Action::Seek(0.0),
-        "End" => Action::ToEnd,
-        "+" | "=" => Action::Speed(model.speed.faster()),
-        "-" | "_" => Action::Speed(model.speed.slower()),
-        "Escape" => escape(model),
-        "?" if model.sheet == Some(Sheet::Help) => Action::Sheet(None),
-        "?" => Action::Sheet(Some(Sheet::Help)),
-        "Enter" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
-        "/" if model.search.is_some() => return Some(Command::Focus(search::FIELD, None)),
-        "/" => Action::Search(Some(String::new())),
-        "p" | "P" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
-        "d" | "D" => Action::ToggleTheme,
-        "v" | "V" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_two)),
-        "[" => Action::Span(2.0),
-        "]" => Action::Span(0.5),
-        "s" | "S" => Action::Share { lecture: model.lecture },
-        "x" | "X" if model.offers.network => match model.tool {
+    meaning(name, value, model)
+}
+
+fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
+    let action = match name {
+        "lead-on" => Action::LeadOn,
+        "lead-back" | "previous-mark" => Action::PreviousMark,
+        "blank" => Action::Blank(true),
+        "lecture" => Action::Lecture(!model.lecture),
+        "inspector" => sheet(Sheet::Inspector, model),
+        "next" | "previous" if model.search.is_some() => Action::Hit { forward: name == "next" },
+        "next" | "previous" if model.sheet == Some(Sheet::Lesson) => Action::Sheet(None),
+        "next" | "previous" => return Some(Command::Focus(QUESTION, Some(Sheet::Lesson))),
+        "play" => Action::TogglePlay,
+        "next-mark" => Action::NextMark,
+        "step-forward" => Action::StepForward,
+        "step-back" => Action::StepBack,
+        "start" => Action::Seek(0.0),
+        "end" => Action::ToEnd,
+        "faster" => Action::Speed(model.speed.faster()),
+        "slower" => Action::Speed(model.speed.slower()),
+        "speed" => Action::Speed(Speed::nth(value.parse().ok()?)?),
+        "escape" => escape(model),
+        "help" => return Some(Command::Help),
+        "confirm" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
+        "search" if model.search.is_some() => return Some(Command::Focus(search::FIELD, None)),
+        "search" => Action::Search(Some(String::new())),
+        "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
+        "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_two)),
+        "more-time" => Action::Span(2.0),
+        "less-time" => Action::Span(0.5),
+        "undo" if model.can_undo() => Action::Undo,
+        "redo" if model.can_redo() => Action::Redo,
+        "copy-link" => return Some(Command::Link { lecture: false }),
+        "copy-lecture-link" => return Some(Command::Link { lecture: true }),
+        "save-trace" => Action::SaveTrace,
+        "embed" => return Some(Command::Embed),
+        "partition" if model.offers.network => match model.tool {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
-        "h" | "H" if model.offers.network => Action::Act(World::Heal),
-        "k" | "K" | "z" | "Z" | "t" | "T" => return on_selected(key, model).map(Command::Do),
-        digit if model.lecture && model.tool == Tool::Select => Action::Views(view(digit, model)?),
-        digit => {
-            let node = NodeId(digit.parse().ok().filter(|number| *number > 0)?);
+        "heal" if model.offers.network => Action::Act(World::Heal),
+        "crash" | "pause-node" | "time-out" => return on_selected(name, model).map(Command::Do),
+        "number" if model.lecture && model.tool == Tool::Select => Action::Views(view(value, model)?),
+        "number" => {
+            let node = NodeId(value.parse().ok()?);
             if !model.cursor.view.nodes.contains_key(&node) {
                 return None;
             }
@@ -106,6 +95,7 @@ fn meaning(key: &str, shift: bool, model: &Model) -> Option<Command> {
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
         }
+        _ => return None,
     };
     Some(Command::Do(action))
 }
@@ -144,7 +134,7 @@ fn escape(model: &Model) -> Action {
 }
 
 /// Crashes or restarts the selected node, pauses or resumes it, or makes it time out.
-fn on_selected(key: &str, model: &Model) -> Option<Action> {
+fn on_selected(name: &str, model: &Model) -> Option<Action> {
     if !model.offers.crash {
         return None;
     }
@@ -153,12 +143,12 @@ fn on_selected(key: &str, model: &Model) -> Option<Action> {
         return Some(Action::Notice(Some(Notice { text, bad: false, undo: false })));
     };
     let liveness = model.cursor.view.nodes.get(&id)?.liveness;
-    let command = match (key, liveness) {
-        ("k" | "K", Liveness::Up | Liveness::Paused) => World::Crash(id),
-        ("k" | "K", Liveness::Down | Liveness::Crashed | Liveness::Broken) => World::Restart(id),
-        ("z" | "Z", Liveness::Up) if model.offers.pause => World::Pause(id),
-        ("z" | "Z", Liveness::Paused) if model.offers.pause => World::Resume(id),
-        ("t" | "T", Liveness::Up) if model.offers.pause => World::Timeout(id),
+    let command = match (name, liveness) {
+        ("crash", Liveness::Up | Liveness::Paused) => World::Crash(id),
+        ("crash", Liveness::Down | Liveness::Crashed | Liveness::Broken) => World::Restart(id),
+        ("pause-node", Liveness::Up) if model.offers.pause => World::Pause(id),
+        ("pause-node", Liveness::Paused) if model.offers.pause => World::Resume(id),
+        ("time-out", Liveness::Up) if model.offers.pause => World::Timeout(id),
         _ => return None,
     };
     Some(Action::Act(command))
@@ -171,37 +161,51 @@ mod tests {
     use crate::source::Offers;
 
     fn model(offers: Offers) -> Model {
-        Model::new(offers, true, Pace::Smooth)
+        Model::new(offers, Pace::Smooth)
     }
 
     #[test]
     fn only_what_the_source_can_do_has_a_key() {
-        assert!(meaning("x", false, &model(Offers::SIMULATION)).is_some());
-        assert_eq!(meaning("x", false, &model(Offers::LIVE)), None);
-        assert_eq!(meaning("h", false, &model(Offers::LIVE)), None);
+        assert!(command("partition", "x", &model(Offers::SIMULATION)).is_some());
+        assert_eq!(command("partition", "x", &model(Offers::LIVE)), None);
+        assert_eq!(command("heal", "h", &model(Offers::LIVE)), None);
+    }
+
+    #[test]
+    fn every_key_of_the_laboratory_has_a_meaning() {
+        let rows = include_str!("../static/shell-keys.js").lines().filter_map(|line| line.strip_prefix("  [{ "));
+        let ours = rows.filter_map(|row| row.split_once(" }, ")).filter(|(_, rest)| !rest.starts_with("[\""));
+        let names: Vec<_> =
+            ours.flat_map(|(keys, _)| keys.split(": \"").skip(1)).filter_map(|rest| rest.split('"').next()).collect();
+        assert!(names.len() > 30, "{names:?}");
+        // The shell carries out the first two itself. The others need a run, and the browser tests press them.
+        let elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
+        for name in names.into_iter().filter(|name| !elsewhere.contains(name)) {
+            assert!(command(name, "", &model(Offers::SIMULATION)).is_some(), "{name}");
+        }
     }
 
     #[test]
     fn a_digit_without_a_node_means_nothing() {
-        assert_eq!(meaning("7", false, &model(Offers::SIMULATION)), None);
-        assert_eq!(meaning("0", false, &model(Offers::SIMULATION)), None);
+        assert_eq!(command("number", "7", &model(Offers::SIMULATION)), None);
+        assert_eq!(command("number", "0", &model(Offers::SIMULATION)), None);
     }
 
     #[test]
     fn a_lecture_has_digits_for_views_and_any_key_brings_the_picture_back() {
         let mut model = model(Offers::SIMULATION);
         model.lecture = true;
-        assert_eq!(meaning("3", false, &model), Some(Command::Do(Action::Views(Views::Log))));
-        assert_eq!(meaning("4", false, &model), None, "a run of Raft has no board");
+        assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
+        assert_eq!(command("number", "4", &model), None, "a run of Raft has no board");
         model.blank = true;
-        assert_eq!(meaning("3", false, &model), Some(Command::Do(Action::Blank(false))));
+        assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Blank(false))));
     }
 
     #[test]
     fn escape_leaves_one_thing_at_a_time() {
         let mut model = model(Offers::SIMULATION);
         model.tool = Tool::Partition(BTreeSet::new());
-        model.sheet = Some(Sheet::Help);
+        model.sheet = Some(Sheet::Inspector);
         assert_eq!(escape(&model), Action::Sheet(None));
         model.sheet = None;
         assert_eq!(escape(&model), Action::Tool(Tool::Select));

@@ -1,4 +1,10 @@
 // Turns a run into the fragment of a link, and back: `#run=SCENARIO&at=MS`, or `#lesson=NAME`.
+// Either may end with `&note=TEXT`.
+
+import { MAX_NOTE } from "./shell-parts.js";
+
+export const writeNote = (note) => (note ? `&${new URLSearchParams({ note })}` : "");
+export const readNote = (fragment) => (new URLSearchParams(fragment.slice(1)).get("note") ?? "").slice(0, MAX_NOTE);
 
 /** The scenario is compressed with a checksum, so a link that was cut or changed is refused. */
 export async function writeLink(text, at) {

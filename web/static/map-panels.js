@@ -45,6 +45,9 @@ export const invariants = ({ violation }) =>
 
 export const notice = (text) => html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
 
+/** The note of a link. */
+export const note = (text) => html`<div class="from-link" data-testid="shared-note"><span>${text}</span><button data-do="closeNote">Close</button></div>`;
+
 // The strip under the picture
 
 /** The activity that follows each step. */
@@ -92,7 +95,7 @@ export function procedure({ frame, setup, selected }) {
 const TRIES = [
   "Select a node, and pull its plug.",
   "Drag an agent to another node.",
-  "Select a zone, and cut it off.",
+  "Select a zone, and partition it from the others.",
   "Select an agent to see why it runs where it does.",
 ];
 
@@ -194,10 +197,10 @@ function inspectArea({ frame, layout, selected }, zones) {
   const facts = values([
     ["with power", `${nodes.length - off} of ${nodes.length} nodes`],
     ["voters", `${voters.filter(({ zone }) => zones.includes(zone)).length} of the cluster's ${voters.length}`],
-    ["network", cut ? "cut off" : "connected"],
+    ["network", cut ? "partitioned" : "connected"],
   ]);
   const actions = [
-    cut ? button("Heal the network", "heal = true") : button("Cut it off", `cut = "${selected}"`, true),
+    cut ? button("Heal", "heal = true") : button("Partition", `cut = "${selected}"`, true),
     off < nodes.length && button(`Fail the ${word}`, `crash = "${selected}"`, true),
     off > 0 && button("Restore power", `restart = "${selected}"`),
     word === "zone" && button("Start an agent here", `start = { zone = "${selected}" }`),

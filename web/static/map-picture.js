@@ -177,7 +177,7 @@ export class Picture {
       ifChanged(element, `${cut}${selected === name}`, () => {
         element.dataset.cut = cut;
         button.setAttribute("aria-pressed", selected === name);
-        button.innerHTML = `<span>${word}</span> <b>${name}</b>${cut ? " <em>cut off</em>" : ""}`;
+        button.innerHTML = `<span>${word}</span> <b>${name}</b>${cut ? " <em>partitioned</em>" : ""}`;
       });
     this.plan.zones.forEach(({ id }, at) => draw(this.zones[at], this.zones[at].firstChild, "zone", `z${id}`, isCut(id)));
     this.bands.forEach((band, at) => draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut)));

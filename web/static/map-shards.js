@@ -87,7 +87,7 @@ export function inspector({ frame, selected }) {
   if (kind === "n" && id <= frame.up.length) {
     const facts = [["machine", frame.up[id - 1] ? "runs" : "has no power"], ["leads", names(({ leader }) => leader === id).join(" ") || "no group"]];
     const fault = (words, step) => [3, 10].map((length) => button(`${words} ${length} s`, `${step} = "n${id}"\nfor = "${length}s"`, true));
-    return panel(selected, "node", facts, [fault("Pull the plug for", "crash"), fault("Cut it off for", "cut")]);
+    return panel(selected, "node", facts, [fault("Pull the plug for", "crash"), fault("Partition it for", "cut")]);
   }
   const part = (word) => html`<div class="slots" data-hue="1"><div data-part="${word}"></div></div>`;
   const rows = [

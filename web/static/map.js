@@ -1,9 +1,11 @@
 // Runs map.html: the state, the clock and the input. The engine runs in map-worker.js.
 
-import { readLink, writeLink } from "./map-link.js";
+import { readLink, readNote, writeLink, writeNote } from "./map-link.js";
 import * as panels from "./map-panels.js";
 import { Picture } from "./map-picture.js";
 import * as shards from "./map-shards.js";
+import * as timeline from "./map-time.js";
+import { copyAddress, onCommands } from "./shell.js";
 
 const SIZES = [6, 12, 24, 48, 100, 200];
 /** The speed while a move or a recovery takes its quick steps. */
@@ -11,6 +13,9 @@ const SLOW_MOTION = 1 / 32;
 /** The engine simulates for this long before it reports. A frame that plays counts no more than twice this real time. */
 const SLICE_MS = 28;
 const MAX_LAG_MS = 1000;
+/** A search for the next mark simulates this far at a time, and gives up after `LEG_MS`. */
+const STRIDE_MS = 100;
+const LEG_MS = 10_000;
 const MAX_ENTRIES = 120;
 /** The log consists of blocks, so that a new entry makes the browser paint only the first. */
 const BLOCK_ENTRIES = 8;
@@ -41,6 +46,12 @@ const state = {
   selected: null,
   mode: "live",
   playing: false,
+  /** The position in `timeline.SPEEDS`. */
+  speed: 2,
+  /** Whether the run stops at its next mark. */
+  leg: false,
+  /** The note of the link. */
+  note: "",
   /** The time that playback has reached, with its fraction. */
   clock: 0,
   /** The time that the run hurries to, if it seeks. */
@@ -104,7 +115,9 @@ async function load(text, { at = 0, playing = false, keep = false, refusal = "" 
     if (!keep) Object.assign(state, { selected: null, undo: [] });
     backlog = [];
     $("entries").replaceChildren();
-    $("marks").replaceChildren();
+    timeline.forget();
+    state.leg = false;
+    if (!keep) showNote("");
     $("seed").value = setup.seed;
     const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [setup.shards ? "shards" : "", text];
     $("scenario").value = name;
@@ -151,7 +164,7 @@ const move = (agent, to) => act(`move = { agent = "${agent}", ${to ? `to = "${to
 
 async function seek(at) {
   if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
-  else state.goal = at;
+  else Object.assign(state, { goal: at, leg: false });
 }
 
 const isRunning = () => state.playing || state.goal > state.setup.start;
@@ -169,7 +182,7 @@ function pass() {
 /** Puts the run into the address. */
 async function remember() {
   const lesson = [...scenarios].find(([, it]) => it === state.text)?.[0];
-  history.replaceState(null, "", lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.goal ?? state.frame.time));
+  history.replaceState(null, "", (lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.goal ?? state.frame.time)) + writeNote(state.note));
 }
 
 async function follow(fragment) {
@@ -178,6 +191,7 @@ async function follow(fragment) {
     try {
       const { text, at } = await readLink(fragment, scenarios, maxBytes);
       await load(text, { at });
+      showNote(readNote(fragment));
       return showTab("guide");
     } catch (error) {
       refusal = `this link cannot be opened: ${error.message}`;
@@ -211,6 +225,12 @@ function tell(text) {
   write($("notice"), text ? panels.notice(text) : "");
 }
 
+function showNote(note) {
+  state.note = note;
+  document.querySelector("shell-header").setAttribute("note", note);
+  write($("note"), note ? panels.note(note) : "");
+}
+
 function redraw() {
   if (!requested) requestAnimationFrame(onFrame);
   requested = true;
@@ -218,7 +238,7 @@ function redraw() {
 
 function onFrame(now) {
   const slow = $("slow").control.checked && state.frame?.hurried;
-  const speed = Math.min(Number($("speed").value), slow ? SLOW_MOTION : Infinity);
+  const speed = Math.min(timeline.SPEEDS[state.speed][1], slow ? SLOW_MOTION : Infinity);
   if (state.playing && state.goal === null) {
     const clock = state.clock + Math.min(now - lastFrame, 2 * SLICE_MS) * speed;
     state.clock = Math.min(clock, barrier(), state.frame.time + MAX_LAG_MS);
@@ -239,7 +259,8 @@ async function advance() {
   const seeks = state.goal !== null;
   const end = seeks ? Math.min(state.goal, barrier()) : state.clock;
   try {
-    if (seeks || state.playing) await call("runUntil", [end, SLICE_MS]);
+    if (state.leg && (seeks || state.playing)) await call("step", [Math.min(end, state.frame.time + (seeks ? STRIDE_MS : MAX_LAG_MS))]);
+    else if (seeks || state.playing) await call("runUntil", [end, SLICE_MS]);
   } catch (error) {
     Object.assign(state, { playing: false, goal: null });
     throw error;
@@ -291,8 +312,7 @@ function draw(slow) {
 
 function takeLog(log) {
   backlog = [...backlog, ...log].slice(-MAX_ENTRIES);
-  const times = new Set(log.filter(({ kind }) => kind === "action").map(({ time }) => time));
-  if (times.size > 0) $("marks").insertAdjacentHTML("beforeend", html`${[...times].map((time) => html`<i style="--at:${time}"></i>`)}`);
+  if (timeline.take(log) && state.leg) Object.assign(state, { leg: false, playing: false, goal: null });
   const refusal = log.findLast(({ kind }) => kind === "refusal");
   if (refusal && state.goal === null) tell(refusal.text);
   unspoken = log.findLast(({ kind }) => kind === "decision")?.text ?? unspoken;
@@ -307,20 +327,10 @@ function drawLog(count) {
   if (unspoken && (lastFrame - lastAloud > ALOUD_MS || !state.playing)) [$("aloud").textContent, lastAloud, unspoken] = [unspoken, lastFrame, null];
 }
 
-function drawTransport({ time, end, over }, slow) {
-  const { start } = state.setup;
-  const span = Math.ceil(Math.max(end, time + 1) / 30_000) * 30_000;
-  if (Number($("seek").max) !== span || Number($("seek").min) !== start) {
-    Object.assign($("seek"), { min: start, max: span });
-    $("marks").style.cssText = `--from:${start};--span:${span - start}`;
-  }
-  const place = Math.round((state.goal ?? time) / 100) * 100;
-  if ($("seek").valueAsNumber !== place && !$("seek").matches(":active")) $("seek").value = place;
-  if ($("clock").textContent !== panels.seconds(time)) $("clock").textContent = panels.seconds(time);
+function drawTransport({ over }, slow) {
+  timeline.draw(state, isRunning());
   const pace = state.goal !== null ? "computing" : over ? "ended" : slow ? "slow motion" : state.playing ? "playing" : "paused";
   if ($("map").dataset.pace !== pace) $("map").dataset.pace = $("pace").textContent = pace;
-  const label = isRunning() ? "Pause" : "Play";
-  if ($("play").ariaLabel !== label) $("play").ariaLabel = label;
   $("undo").disabled = state.undo.length === 0;
 }
 
@@ -345,16 +355,46 @@ function select(name) {
   if (name?.[0] === "a") enqueue(() => call("runUntil", [0, 0]));
 }
 
-/** The command of each button, by its id or its `data-do`. */
+/** Pauses at an earlier time, or at the start. */
+function goBack(at = 0) {
+  state.playing = false;
+  return seek(Math.max(at, state.setup.start));
+}
+
+const setSpeed = (speed) => (state.speed = Math.max(0, Math.min(speed, timeline.SPEEDS.length - 1)));
+
+/** The commands of the shell by their names, and the command of each button by its id or its `data-do`. */
 const COMMANDS = {
   play() {
     const wasRunning = isRunning();
     if (!wasRunning) pass();
     // A seek stops too, but not before the cluster has started.
     if (state.goal !== null && wasRunning) state.goal = state.frame.time < state.setup.start ? state.setup.start : null;
-    Object.assign(state, { clock: state.frame.time, playing: !wasRunning });
+    Object.assign(state, { clock: state.frame.time, playing: !wasRunning, leg: false });
   },
-  async step() {
+  "step-back": () => goBack(timeline.eventBefore(state.frame.time)),
+  "previous-mark": () => goBack(timeline.markBefore(state.frame.time)),
+  "lead-back": () => COMMANDS["previous-mark"](),
+  start: () => goBack(),
+  end: () => COMMANDS.finish(),
+  "next-mark"() {
+    pass();
+    Object.assign(state, { playing: false, leg: true, goal: state.frame.time + LEG_MS });
+  },
+  "lead-on"() {
+    if (state.leg && state.playing) return COMMANDS["next-mark"]();
+    pass();
+    Object.assign(state, { clock: state.frame.time, playing: true, leg: true });
+  },
+  speed: (index) => setSpeed(Number(index)),
+  faster: () => setSpeed(state.speed + 1),
+  slower: () => setSpeed(state.speed - 1),
+  escape() {
+    $(state.setup.shards ? "ranges" : "picture").querySelector(`[data-pick="${state.selected}"]:not(.spare-copy)`)?.focus();
+    select(null);
+    tell(null);
+  },
+  async "step-forward"() {
     pass();
     state.playing = false;
     await call("step", [Math.min(barrier(), state.frame.time + 1000)]);
@@ -366,7 +406,7 @@ const COMMANDS = {
     await load(text, { at, keep: true });
     await remember();
   },
-  finish: () => seek(state.frame.end),
+  finish: () => seek(Math.max(state.frame.end, state.frame.time)),
   move: (agent) => move(agent, $("target").value),
   predict(choice) {
     if (state.picks.length > state.page) return;
@@ -389,15 +429,13 @@ const COMMANDS = {
     Object.assign(document.createElement("a"), { href, download: "federation.toml" }).click();
     URL.revokeObjectURL(href);
   },
-  async share() {
+  "save-scenario": () => COMMANDS.save(),
+  async "copy-link"(note) {
+    showNote(note);
     await remember();
-    const copied = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
-    tell(copied ? "the link to this run is copied" : "the address bar has the link to this run");
+    tell((await copyAddress()) ? "link copied. It opens this run." : "the browser did not let the page copy. The link is in the address bar.");
   },
-  theme() {
-    const theme = (document.documentElement.dataset.theme = document.documentElement.dataset.theme === "dark" ? "light" : "dark");
-    stored((storage) => storage.setItem("quorumscope.theme", theme));
-  },
+  closeNote: () => (showNote(""), remember()),
   dismiss: () => tell(null),
 };
 
@@ -425,6 +463,7 @@ function onChange({ target: { id, value, files } }) {
 }
 
 function onClick({ target, detail }) {
+  if (target.closest("shell-header, [data-command]")) return;
   const button = target.closest("button");
   const { pick, step, tab, do: command = button?.id, with: argument } = button?.dataset ?? {};
   if (pick) {
@@ -439,17 +478,11 @@ function onClick({ target, detail }) {
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }
 
+/** On a node, the arrows go to its neighbours. The shell has all other keys. */
 function onKey(event) {
   const { key, target } = event;
-  if (event.ctrlKey || event.metaKey || event.altKey) return;
-  if (key === "Escape") {
-    $(state.setup.shards ? "ranges" : "picture").querySelector(`[data-pick="${state.selected}"]:not(.spare-copy)`)?.focus();
-    select(null);
-    tell(null);
-  } else if (key in ARROWS && target.matches(".site")) picture.walk(target, ARROWS[key]);
-  else if (key === " " && !target.matches("button, select, input")) enqueue(COMMANDS.play);
-  else if (key === "." && !target.matches("select, input")) enqueue(COMMANDS.step);
-  else return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || !(key in ARROWS && target.matches(".site"))) return;
+  picture.walk(target, ARROWS[key]);
   event.preventDefault();
 }
 
@@ -485,14 +518,6 @@ function onPointerDown(down) {
   });
 }
 
-function stored(use) {
-  try {
-    return use(localStorage);
-  } catch {
-    return null; // The browser refuses storage.
-  }
-}
-
 async function start() {
   const module = await WebAssembly.compileStreaming(fetch("map_engine_bg.wasm"));
   const [lessons, sharded, lists, bytes] = JSON.parse(await call("start", [module]));
@@ -503,20 +528,21 @@ async function start() {
   await follow(location.hash);
   $("not-started").remove();
   $("map").hidden = false;
+  $("slow").before(timeline.buttons());
+  for (const [name, value] of [["link", "run"], ["offers", "save-scenario"]]) document.querySelector("shell-header").setAttribute(name, value);
   draw();
 
   const on = (type, listener) => addEventListener(type, (event) => (listener(event), redraw()));
   on("click", onClick);
-  on("keydown", onKey);
+  $("picture").addEventListener("keydown", onKey);
+  onCommands((name, value) => Object.hasOwn(COMMANDS, name) && enqueue(() => COMMANDS[name](value)));
+  for (const type of ["themechange", "input"]) addEventListener(type, redraw);
   on("pointerdown", onPointerDown);
   on("change", onChange);
   on("hashchange", () => enqueue(() => follow(location.hash)));
   new ResizeObserver(() => state.setup.shards || (picture.layOut(state.layout, state.setup.regions), drawPicture())).observe($("picture"));
   redraw();
 }
-
-document.documentElement.dataset.theme =
-  stored((storage) => storage.getItem("quorumscope.theme")) ?? (matchMedia("(prefers-color-scheme: light)").matches ? "light" : "dark");
 
 start().catch((error) => {
   if (!$("not-started")) throw error;

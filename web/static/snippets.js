@@ -10,14 +10,6 @@ const FIELDS = ["scenario", "panels", "start", "end", "speed", "theme", "autopla
 const MARGIN_MS = 500;
 let exporting;
 
-function chosenTheme() {
-  try {
-    return localStorage.getItem("quorumscope.theme");
-  } catch {
-    return null; // The browser refuses storage.
-  }
-}
-
 function options() {
   const data = new FormData(form);
   const pairs = FIELDS.map((name) => [name, data.getAll(name).join(" ").trim()]);
@@ -85,8 +77,6 @@ async function copy() {
   }
 }
 
-const systemTheme = matchMedia("(prefers-color-scheme: light)").matches ? "light" : "dark";
-document.documentElement.dataset.theme = chosenTheme() ?? systemTheme;
 for (const [index, value] of Object.keys(PLACES).entries()) {
   const radio = Object.assign(document.createElement("input"), { type: "radio", name: "place", value, checked: !index });
   find("#places").appendChild(document.createElement("label")).append(radio, value);

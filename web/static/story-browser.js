@@ -1,4 +1,4 @@
-// The browser interface of story.html: files, the worker, a live story, keys and timers. It holds no user-facing text.
+// The browser interface of story.html: files, the worker, a live story, commands and timers. It holds no user-facing text.
 import { MAX_FILES, collect, forget, handed, isTrace, named } from "./story-files.js";
 
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);
@@ -114,13 +114,6 @@ function onDrop(event) {
   if (files.length > 0) open(collect([...files], [...items].map((item) => item.webkitGetAsEntry())));
 }
 
-function onKey(event) {
-  if (event.ctrlKey || event.metaKey || event.altKey) return;
-  if (event.key === " " && event.target.closest("button, summary, input")) return;
-  if (["Home", "End"].includes(event.key) && event.target.closest(".scrolls")) return;
-  if (page.key(event.key, event.shiftKey)) event.preventDefault();
-}
-
 /** Connects the running page to the browser's events, and opens what the address asks for. */
 export function connect(running, compiled) {
   [page, module] = [running, compiled];
@@ -128,7 +121,7 @@ export function connect(running, compiled) {
   const followHash = () => location.hash.length > 1 && follow(location.hash.slice(1));
   addEventListener("dragover", (event) => event.preventDefault());
   addEventListener("drop", onDrop);
-  addEventListener("keydown", onKey);
+  document.addEventListener("shell-command", ({ detail }) => page.command(detail.name, detail.value));
   addEventListener("hashchange", followHash);
   if (location.search === "?dropped") return openHanded();
   // A tab that closed while it read may have left its files in the storage.
@@ -160,6 +153,14 @@ export function measure(element) {
   sizes.observe(element);
 }
 
+const strips = globalThis.ResizeObserver && new ResizeObserver(([{ contentRect }]) => requestAnimationFrame(() => page.resize_strip(contentRect.width)));
+
+/** Tells the page the timeline's width from now on. */
+export function measureStrip(element) {
+  strips.disconnect();
+  strips.observe(element);
+}
+
 /** Scrolls the selected finding into view. */
 export function reveal() {
   document.querySelector(".finding.selected")?.scrollIntoView({ block: "nearest" });
@@ -173,14 +174,4 @@ export function save(name, text) {
 
 export function openTab(address) {
   window.open(address);
-}
-
-export function switchTheme() {
-  const { dataset } = document.documentElement;
-  dataset.theme = dataset.theme === "dark" ? "light" : "dark";
-  try {
-    localStorage.setItem("quorumscope.theme", dataset.theme);
-  } catch {
-    // The browser refuses storage, so the choice lasts for this visit.
-  }
 }

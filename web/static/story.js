@@ -2,17 +2,6 @@
 import init, { start } from "./quorumscope_story.js";
 import { connect } from "./story-browser.js";
 
-function chosenTheme() {
-  try {
-    return localStorage.getItem("quorumscope.theme");
-  } catch {
-    return null; // The browser refuses storage.
-  }
-}
-
-document.documentElement.dataset.theme =
-  chosenTheme() ?? (matchMedia("(prefers-color-scheme: light)").matches ? "light" : "dark");
-
 try {
   const module = await WebAssembly.compileStreaming(fetch("quorumscope_story_bg.wasm"));
   await init({ module_or_path: module });

@@ -39,7 +39,8 @@ test("every link and anchor leads somewhere, and only links leave the site", () 
   for (const [path, html] of pages) {
     for (const [, tag, address] of html.matchAll(/<(\w+)\b[^<>]* (?:href|src)="([^"]*)"/g)) {
       const { host, pathname, hash } = new URL(address, `http://site${path}`);
-      const hasAnchor = !hash || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
+      // The laboratory reads its fragment itself.
+      const hasAnchor = !hash || pathname === "/" || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
       const works = host === "site" ? existsSync(join(root, "dist", pathname)) && hasAnchor : tag === "a";
       if (!works) broken.push(`${path}: ${address}`);
     }
@@ -94,10 +95,8 @@ test("the search finds a page by keyboard", () =>
 test("the laboratory links to the site, and the menu works on a phone", () =>
   inTab(PHONE, async (tab) => {
     await tab.goto("/");
-    await tab.getByTestId("open-lesson").waitFor();
-    await tab.keyboard.press("?");
-    await tab.getByTestId("docs").click();
-    await tab.getByRole("button", { name: "Menu" }).click();
+    await tab.getByRole("link", { name: "Docs", exact: true }).click();
+    await tab.getByRole("button", { name: "Chapters" }).click();
     await tab.getByRole("link", { name: "Glossary", exact: true }).click();
     await tab.getByRole("heading", { name: "quorum", exact: true }).waitFor();
   }));

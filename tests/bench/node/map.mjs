@@ -19,7 +19,7 @@ const CASES = [
 function playUntil(end) {
   const now = () => parseFloat(document.getElementById("clock").textContent);
   const [from, started] = [now(), performance.now()];
-  document.getElementById("play").click();
+  document.querySelector(".play").click();
   const speed = () => ((now() - from) * 1000) / (performance.now() - started);
   return new Promise((resolve) => setInterval(() => now() >= end && resolve(speed()), 500));
 }
@@ -44,12 +44,12 @@ const rows = {};
 for (const [name, end, act] of CASES) {
   const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
   await page.goto(`${site.url}/map.html`);
-  await page.selectOption("#speed", "1");
+  await page.getByTestId("speed").selectOption({ label: "1 ×" });
   await page.uncheck("#slow input");
   await page.evaluate(() => {
     const size = Object.assign(document.getElementById("size"), { value: 200 });
     size.dispatchEvent(new Event("change", { bubbles: true }));
-    document.getElementById("play").click();
+    document.querySelector(".play").click();
   });
   await page.locator('#map[data-pace="paused"] [data-pick="n200"]').waitFor();
   await act(page);

@@ -2,6 +2,7 @@
 // not, so they keep the focus.
 
 import { stylesheet } from "engine";
+import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell-parts.js";
 import VIEW_CSS from "./view.css";
 import { make, sheetOf } from "./dom.js";
 import { WORDS } from "./words.js";
@@ -14,29 +15,31 @@ const SLIDER_STEPS = 500;
 const TICKS_MAX = 100;
 
 const ICONS = {
-  play: "M5 3v10l8-5z",
-  pause: "M4.5 3.5H6v9H4.5zM10 3.5h1.5v9H10z",
+  ...TRANSPORT_ICONS,
   reset: "M2.7 9a5.4 5.4 0 1 0 .8-4M3 2v3.4h3.4",
   open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
 };
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
 const tool = (name) => `<button id="${name}" title="${WORDS[name][1]}">${WORDS[name][0]}</button>`;
+const jump = (id, name) => `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
 
 const MARKUP = `
   <div id="head" part="head">
-    <strong id="title"></strong>${tool("write")}${tool("split")}${tool("heal")}
+    <strong id="title"></strong>${tool("write")}${tool("partition")}${tool("heal")}
   </div>
   <div id="stage" class="stage"><div id="picture"></div><div id="nodes"></div></div>
   <div id="caption" part="caption"><p id="text"></p><button id="offer"></button></div>
   <div id="bar" part="controls">
+    ${jump("previous", "previous-mark")}
     <button id="toggle">${icon("play")}${icon("pause")}</button>
-    <button id="reset" title="${WORDS.reset}" aria-label="${WORDS.reset}">${icon("reset")}</button>
+    ${jump("next", "next-mark")}
     <div id="track">
       <div id="ticks"></div>
       <div id="cursor"></div>
       <input id="slider" type="range" max="${SLIDER_STEPS}" aria-label="${WORDS.time}">
     </div>
     <span id="clock"></span>
+    <button id="reset" title="${WORDS.reset}" aria-label="${WORDS.reset}">${icon("reset")}</button>
     <a id="open" target="_blank" rel="noopener" aria-label="${WORDS.open}"><span>${WORDS.open}</span>${icon("open")}</a>
   </div>
   <div id="announcer" aria-live="polite"></div>`;
@@ -183,11 +186,13 @@ export class View {
   }
 
   #listen() {
-    const { toggle, offer, reset, write, split, heal, slider, open } = this.#parts;
+    const { toggle, offer, reset, write, partition, heal, slider, open } = this.#parts;
     toggle.onclick = offer.onclick = () => this.#act(["toggle"]);
+    this.#parts.previous.onclick = () => this.#act(["jump", -1]);
+    this.#parts.next.onclick = () => this.#act(["jump", 1]);
     reset.onclick = () => this.#act(["reset"]);
     write.onclick = () => this.#act(["propose", "x", ++this.#writes], ["play"]);
-    split.onclick = () => this.#act(["partition", ["leader"], ["rest"]], ["play"]);
+    partition.onclick = () => this.#act(["partition", ["leader"], ["rest"]], ["play"]);
     heal.onclick = () => this.#act(["heal"], ["play"]);
     slider.oninput = () => {
       const { start, end } = this.#scene.info;

@@ -11,7 +11,7 @@ export const WORDS = {
   open: "Open in Quorumscope",
   openLocal: "Open in Quorumscope on this computer. Start it with ./run first.",
   write: ["Write", "Write a value through the leader"],
-  split: ["Split", "Split the leader from the other nodes"],
+  partition: ["Partition", "Partition the leader from the other nodes"],
   heal: ["Heal", "Heal the network"],
   crash: "Crash",
   restart: "Restart",

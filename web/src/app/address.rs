@@ -14,7 +14,7 @@ use crate::js;
 use crate::link::{self, Opened};
 use crate::model::cursor::Place;
 use crate::model::lesson;
-use crate::model::selection::{Sheet, Views};
+use crate::model::selection::Views;
 use crate::model::{Action, Model, Notice};
 use crate::source::live;
 use crate::words::notice;
@@ -95,11 +95,8 @@ impl App {
 
     /// Puts the link to this moment into the address and copies it.
     pub(super) fn share(&mut self, context: &Context<Self>, lecture: bool) {
-        let Some(fragment) = link::make(&self.model, lecture) else {
-            // The dialog explains why there is no link, and offers alternatives.
-            self.model.sheet = Some(Sheet::Share);
-            return;
-        };
+        // The dialog offers no link for a run without a scenario.
+        let Some(fragment) = link::make(&self.model, lecture) else { return };
         js::set_fragment(&fragment, false);
         self.address.said = Some(Said::of(&self.model));
         let link = context.link().clone();

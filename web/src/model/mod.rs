@@ -87,8 +87,6 @@ pub struct Model {
     pub has_two: bool,
     /// The note attached to a share link.
     pub note: String,
-    /// Whether the theme is dark.
-    pub dark: bool,
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
     /// The temporary notice.
@@ -209,8 +207,6 @@ pub enum Action {
     Views(Views),
     /// Open or close a sheet.
     Sheet(Option<Sheet>),
-    /// Switch the theme.
-    ToggleTheme,
     /// Do something to the cluster, at the cursor.
     Act(Command),
     /// Undo the last edit.
@@ -270,11 +266,6 @@ pub enum Effect {
     ShowAnswer,
     /// Store the learner's progress in each lesson.
     KeepProgress(String),
-    /// Store the theme.
-    KeepTheme {
-        /// Dark or light.
-        dark: bool,
-    },
 }
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
@@ -288,7 +279,7 @@ const NARRATION_MS: f64 = 1_500.0;
 impl Model {
     /// A page without a run.
     #[must_use]
-    pub fn new(offers: Offers, dark: bool, pace: Pace) -> Self {
+    pub fn new(offers: Offers, pace: Pace) -> Self {
         let live = !offers.past;
         Self {
             cursor: Cursor::default(),
@@ -312,7 +303,6 @@ impl Model {
             blank: false,
             has_two: true,
             note: String::new(),
-            dark,
             pace,
             notice: None,
             window: None,
@@ -430,10 +420,6 @@ impl Model {
             Action::Split => return self.split(),
             Action::Views(views) => self.views = views,
             Action::Sheet(sheet) => self.sheet = sheet,
-            Action::ToggleTheme => {
-                self.dark = !self.dark;
-                return vec![Effect::KeepTheme { dark: self.dark }];
-            }
             Action::Act(command) => return self.act(command),
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),

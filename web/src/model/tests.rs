@@ -24,7 +24,7 @@ pub(super) struct Page {
 
 impl Page {
     pub(super) fn open() -> Self {
-        let mut page = Self { model: Model::new(Offers::SIMULATION, true, Pace::Smooth), engine: Engine::default() };
+        let mut page = Self { model: Model::new(Offers::SIMULATION, Pace::Smooth), engine: Engine::default() };
         page.run(Action::Open { scenario: scenarios::LESSONS[0].toml.into(), at: None });
         page
     }
@@ -225,7 +225,7 @@ fn an_operation_shows_as_waiting_before_its_client_has_a_session() {
 
 /// A live cluster whose first record is at 50 s.
 fn live() -> Model {
-    let mut model = Model::new(Offers::LIVE, true, Pace::Smooth);
+    let mut model = Model::new(Offers::LIVE, Pace::Smooth);
     let offers = Offers { crash: true, ..Offers::LIVE };
     model.update(Action::Answered(Answer::Attached { offers }));
     let record = |sequence, at| Record {

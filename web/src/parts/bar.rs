@@ -1,4 +1,4 @@
-//! The top bar, which selects the scenario and the views.
+//! The laboratory's tool bar, which selects the scenario and the views.
 
 use yew::prelude::*;
 
@@ -10,7 +10,7 @@ use crate::js;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Notice};
 use crate::parts::emits;
-use crate::words::{self, bar as texts};
+use crate::words::bar as texts;
 
 /// The props of the bar.
 #[derive(PartialEq)]
@@ -27,12 +27,8 @@ pub struct Props {
     pub views: Views,
     /// Whether the stage has room for two of them.
     pub has_two: bool,
-    /// Whether lecture mode is on.
-    pub lecture: bool,
     /// The name of the run's board, if it has one.
     pub board: Option<&'static str>,
-    /// Whether the theme is dark.
-    pub dark: bool,
     /// The filter text of the scenario list, and its marked entry.
     pub list: Option<(String, usize)>,
     /// How far the learner is in each lesson.
@@ -43,7 +39,7 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
-/// The bar at the top.
+/// The scenario, its seed and the views.
 pub fn bar(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     let view = |views: Views, text: &'static str| {
@@ -52,11 +48,9 @@ pub fn bar(props: &Props) -> Html {
                 onclick={send(Action::Views(views))}>{ text }</button>
         }
     };
-    let (theme_icon, theme) = if props.dark { (Icon::Sun, texts::TO_LIGHT) } else { (Icon::Moon, texts::TO_DARK) };
-    let lecture = if props.lecture { texts::LEAVE_LECTURE } else { texts::LECTURE };
     html! {
         <>
-            <h1 class="brand">{ mark() }{ words::NAME }</h1>
+            <h1 class="aloud">{ if props.live { texts::LIVE_TITLE } else { texts::TITLE } }</h1>
             if props.live {
                 <span class={classes!("live", props.gone.map(|_| "gone"))} title={texts::LIVE_NOTE} data-testid="live"><i></i>
                     { match props.gone { None => texts::LIVE, Some(false) => texts::OFFLINE, Some(true) => texts::REFUSED } }
@@ -72,24 +66,23 @@ pub fn bar(props: &Props) -> Html {
                 if props.has_two { { view(Views::Both, texts::BOTH) } }{ view(Views::Ring, texts::RING) }{ view(Views::Lanes, texts::LANES) }{ view(Views::Log, texts::LOG) }
                 if let Some(name) = props.board { { view(Views::Board, name) } }
             </div>
-            <div class="ends">
-                <button class="plain" id="open-share" title={texts::SHARE_TITLE} aria-label={texts::SHARE} data-testid="share" onclick={send(Action::Sheet(Some(Sheet::Share)))}>{ glyph(Icon::Link) }<span>{ texts::SHARE }</span></button>
-                <button class="square plain phone-only" title={texts::OPEN_LESSON} aria-label={texts::OPEN_LESSON} data-testid="open-lesson" onclick={send(Action::Sheet(Some(Sheet::Lesson)))}>{ glyph(Icon::Book) }</button>
-                <button class="square plain phone-only" title={texts::OPEN_INSPECTOR} aria-label={texts::OPEN_INSPECTOR} data-testid="open-inspector" onclick={send(Action::Sheet(Some(Sheet::Inspector)))}>{ glyph(Icon::Facts) }</button>
-                <button class="square plain" title={lecture} aria-label={lecture} aria-pressed={props.lecture.to_string()} data-testid="lecture" onclick={send(Action::Lecture(!props.lecture))}>{ glyph(Icon::Lecture) }</button>
-                <button class="square plain" title={theme} aria-label={theme} data-testid="theme" onclick={send(Action::ToggleTheme)}>{ glyph(theme_icon) }</button>
-                <button class="square plain" id="open-help" title={texts::HELP} aria-label={texts::HELP} data-testid="open-help" onclick={send(Action::Sheet(Some(Sheet::Help)))}>{ "?" }</button>
-            </div>
         </>
     }
 }
 
-/// The product's mark: a ring with its quorum drawn full.
-fn mark() -> Html {
+/// A button of the tool bar. A narrow window shows its icon alone.
+pub fn tool(icon: Icon, label: &'static str, test: &'static str, onclick: Callback<MouseEvent>) -> Html {
+    html! { <button class="tool" title={label} aria-label={label} data-testid={test} {onclick}>{ glyph(icon) }<span>{ label }</span></button> }
+}
+
+/// The buttons that open the panels. Each is visible only while its panel is a sheet.
+pub fn panels(on: &Callback<Action>) -> Html {
+    let open = |sheet| emits(on, Action::Sheet(Some(sheet)));
     html! {
-        <svg class="mark" viewBox="0 0 20 20" aria-hidden="true">
-            <path class="quorum" d="M10 1.800A8.200 8.200 0 1 1 3.370 14.820" /><path class="rest" d="M2.210 12.540A8.200 8.200 0 0 1 7.470 2.200" /><circle cx="10" cy="10" r="2.700" />
-        </svg>
+        <>
+            { tool(Icon::Book, texts::OPEN_LESSON, "open-lesson", open(Sheet::Lesson)) }
+            { tool(Icon::Facts, texts::OPEN_INSPECTOR, "open-inspector", open(Sheet::Inspector)) }
+        </>
     }
 }
 

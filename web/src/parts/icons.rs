@@ -5,24 +5,10 @@ use yew::prelude::*;
 /// An icon by its outline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Icon {
-    /// Play.
-    Play,
-    /// Pause.
-    Pause,
     /// One event forward.
     Forward,
     /// One event back.
     Back,
-    /// To the next mark.
-    Next,
-    /// To the mark before.
-    Previous,
-    /// The light theme.
-    Sun,
-    /// The dark theme.
-    Moon,
-    /// A link.
-    Link,
     /// A die.
     Dice,
     /// Undo.
@@ -45,15 +31,11 @@ pub enum Icon {
     Split,
     /// Two sides with a link.
     Heal,
-    /// A screen on a wall.
-    Lecture,
 }
 
 impl Icon {
     fn path(self) -> (&'static str, bool) {
         match self {
-            Self::Play => ("M4.5 2.6v10.8c0 .5.5.8.9.5l8-5.4a.6.6 0 0 0 0-1l-8-5.4a.6.6 0 0 0-.9.5Z", true),
-            Self::Pause => ("M4 2.5h2.8v11H4zM9.2 2.5H12v11H9.2z", true),
             Self::Forward => (
                 "M3 3.2v9.6c0 .4.4.6.7.4L10 8.5a.6.6 0 0 0 0-1L3.7 2.8c-.3-.2-.7 0-.7.4ZM11.6 2.8h1.8v10.4h-1.8z",
                 true,
@@ -61,23 +43,6 @@ impl Icon {
             Self::Back => {
                 ("M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z", true)
             }
-            Self::Next => (
-                "M2 3.5v9c0 .4.4.6.7.4L8 8.8v3.7c0 .4.4.6.7.4l5.4-4.4a.6.6 0 0 0 0-1L8.7 3.1c-.3-.2-.7 0-.7.4v3.7L2.7 3.1c-.3-.2-.7 0-.7.4Z",
-                true,
-            ),
-            Self::Previous => (
-                "M14 3.5v9c0 .4-.4.6-.7.4L8 8.8v3.7c0 .4-.4.6-.7.4L1.900 8.500a.6.6 0 0 1 0-1L7.300 3.100c.3-.2.7 0 .7.4v3.7l5.300-4.100c.3-.2.7 0 .7.4Z",
-                true,
-            ),
-            Self::Sun => (
-                "M8 5a3 3 0 1 0 0 6 3 3 0 0 0 0-6ZM8 1v1.800M8 13.200V15M1 8h1.800M13.200 8H15M3 3l1.300 1.300M11.700 11.700 13 13M13 3l-1.300 1.300M4.300 11.700 3 13",
-                false,
-            ),
-            Self::Moon => ("M13.500 9.800A6 6 0 0 1 6.200 2.500a6 6 0 1 0 7.300 7.300Z", false),
-            Self::Link => (
-                "M6.600 9.400 9.400 6.600M7.200 4.600 8.800 3a3 3 0 0 1 4.200 4.200l-1.600 1.600M8.800 11.400 7.200 13A3 3 0 0 1 3 8.800l1.600-1.600",
-                false,
-            ),
             Self::Dice => (
                 "M3.500 2.500h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.500 5.500h.01M10.500 10.500h.01M8 8h.01M10.500 5.500h.01M5.500 10.500h.01",
                 false,
@@ -98,7 +63,6 @@ impl Icon {
             Self::Heal => {
                 ("M5.500 8h5M3.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4ZM12.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4Z", false)
             }
-            Self::Lecture => ("M1.500 2.500h13M2.500 2.500v8h11v-8M8 10.500V13M5 14.500 8 12l3 2.500", false),
             Self::Facts => ("M2.500 4h2M7 4h6.500M2.500 8h2M7 8h6.500M2.500 12h2M7 12h6.500", false),
             Self::Lens => ("M7 2.500a4.500 4.500 0 1 0 0 9 4.500 4.500 0 0 0 0-9ZM10.300 10.300l3.400 3.400", false),
         }

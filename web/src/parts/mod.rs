@@ -2,7 +2,7 @@
 //!
 //! They are pure functions of their props, and every change goes to the reducer as an action. `stage` has the ring,
 //! `table` the logs, `inspector` the facts and explanations, `timeline` the cursor, `bar`, `picker` and `lesson` the
-//! scenario, and `help` the keys.
+//! scenario, and `help` the signs.
 
 pub mod bar;
 pub mod board;
@@ -18,10 +18,10 @@ pub mod message;
 pub mod nodes;
 pub mod operations;
 pub mod own;
+pub mod pages;
 pub mod part;
 pub mod picker;
 pub mod search;
-pub mod share;
 pub mod stage;
 pub mod steps;
 pub mod table;

@@ -1,11 +1,12 @@
 //! The scenario picker.
 //!
 //! It is a combobox with a list box, after the ARIA pattern: the focus stays in the field, arrow keys mark an option,
-//! Enter opens it, and Escape closes the list. The filter also matches a scenario's other common names.
+//! Enter opens it, and Escape closes the list. The filter also matches a scenario's other common names, and the other pages.
 
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
+use super::pages;
 use crate::document::Document;
 use crate::js;
 use crate::model::{Action, lesson};
@@ -51,6 +52,10 @@ pub fn picker(props: &Props) -> Html {
     let (typed, marked) = props.list.clone().unwrap_or_default();
     let is_open = props.list.is_some();
     let found = if is_open { fitting(&typed) } else { Vec::new() };
+    // The pages follow the scenarios in the list.
+    let pages = pages::fitting(&typed);
+    let page = marked.checked_sub(found.len()).and_then(|place| pages.get(place).copied());
+    let last = (found.len() + pages.len()).saturating_sub(1);
     let input = {
         let on = on.clone();
         Callback::from(move |event: InputEvent| on.emit(Action::List(Some((js::field_text(&event), 0)))))
@@ -74,13 +79,13 @@ pub fn picker(props: &Props) -> Html {
     let key = {
         let (on, found, typed) = (on.clone(), found.clone(), typed.clone());
         Callback::from(move |event: KeyboardEvent| {
-            let last = found.len().saturating_sub(1);
             let mark = match event.key().as_str() {
                 "ArrowDown" if !is_open => 0,
                 "ArrowDown" if marked < last => marked + 1,
                 "ArrowDown" => 0,
                 "ArrowUp" if is_open => marked.checked_sub(1).unwrap_or(last),
                 "Enter" => {
+                    page.into_iter().for_each(|page| js::shell::go_to(page.0));
                     if let Some(built) = found.get(marked) {
                         on.emit(Action::List(None));
                         on.emit(open(built));
@@ -119,13 +124,14 @@ pub fn picker(props: &Props) -> Html {
     html! {
         <div class="pick scenario"><label for="scenario">{ texts::SCENARIO }</label>
             <input id="scenario" role="combobox" aria-expanded={is_open.to_string()} aria-controls="scenarios" aria-autocomplete="list" autocomplete="off" spellcheck="false"
-                aria-activedescendant={found.get(marked).map(|built| format!("scenario-{}", built.id))} data-testid="scenario" data-running={running}
+                aria-activedescendant={found.get(marked).map(|built| format!("scenario-{}", built.id)).or(page.map(pages::id))} data-testid="scenario" data-running={running}
                 placeholder={texts::SEARCH} value={if is_open { typed.clone() } else { props.name.clone() }} oninput={input} onclick={click} onfocusout={leave} onkeydown={key} />
             if is_open {
                 // The field keeps the focus: without it the list would be gone before the click.
                 <div id="scenarios" role="listbox" aria-label={texts::SCENARIO} onmousedown={Callback::from(|event: MouseEvent| event.prevent_default())}>
                     { for groups.by_ref() }
-                    if found.is_empty() { <p role="status">{ texts::NOT_FOUND }</p> }
+                    { pages::options(&pages, page) }
+                    if found.is_empty() && pages.is_empty() { <p role="status">{ texts::NOT_FOUND }</p> }
                 </div>
             }
         </div>

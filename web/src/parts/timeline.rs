@@ -131,33 +131,10 @@ struct ControlsProps {
 }
 
 fn controls(props: &ControlsProps) -> Html {
-    let button = |icon: Icon, title: &'static str, test: &'static str, class: &'static str, action: Action| {
-        let click = emits(&props.on, action);
-        html! { <button class={classes!("square", class)} {title} aria-label={title} data-testid={test} onclick={click}>{ glyph(icon) }</button> }
-    };
-    let speed = {
-        let on = props.on.clone();
-        Callback::from(move |event: Event| {
-            if let Some(speed) = js::field_text(&event).parse().ok().and_then(Speed::nth) {
-                on.emit(Action::Speed(speed));
-            }
-        })
-    };
-    let (icon, title) = if props.playing { (Icon::Pause, words::PAUSE) } else { (Icon::Play, words::PLAY) };
+    let speeds: Vec<_> = Speed::all().map(|speed| texts::speed(speed.name(), speed.factor().is_none())).collect();
     html! {
         <div class="controls">
-            { button(Icon::Previous, words::PREVIOUS, "previous-mark", "", Action::PreviousMark) }
-            { button(Icon::Back, words::BACK, "step-back", "", Action::StepBack) }
-            { button(icon, title, "play", "play", Action::TogglePlay) }
-            { button(Icon::Forward, words::FORWARD, "step-forward", "", Action::StepForward) }
-            { button(Icon::Next, words::NEXT, "next-mark", "", Action::NextMark) }
-            <label class="speed"><span>{ words::SPEED }</span>
-                <select data-testid="speed" onchange={speed} aria-label={words::SPEED}>
-                    { for Speed::all().map(|speed| html! {
-                        <option key={speed.index()} value={speed.index().to_string()} selected={speed == props.speed}>{ texts::speed(speed.name(), speed.factor().is_none()) }</option>
-                    }) }
-                </select>
-            </label>
+            <shell-transport playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
             if props.following == Some(false) {
                 { follow(&props.on) }
             }

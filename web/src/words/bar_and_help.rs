@@ -1,7 +1,11 @@
 //! Text for the top bar, the notices and the help sheet.
 
-/// The bar at the top.
+/// The tool bar.
 pub mod bar {
+    /// The page's heading, for screen readers.
+    pub const TITLE: &str = "Laboratory";
+    /// The same for a live cluster.
+    pub const LIVE_TITLE: &str = "Live cluster";
     /// The list of scenarios.
     pub const SCENARIO: &str = "Scenario";
     /// The heading of the scenarios that have a lesson.
@@ -10,6 +14,17 @@ pub mod bar {
     pub const SEARCH: &str = "split brain, byzantine …";
     /// No scenario matches the filter.
     pub const NOT_FOUND: &str = "No scenario has such a name.";
+
+    /// The heading of the other pages in that list.
+    pub const OTHER_PAGES: &str = "Other pages";
+    /// Each page's address, its title, and the words that find it.
+    pub const PAGES: [(&str, &str, &str); 5] = [
+        ("./#learn", "Learn: lessons with questions", "learn lessons tutorial course teach"),
+        ("./#live", "Live: watch running nodes", "live running real nodes watch"),
+        ("story.html", "Your logs: why did the leader change?", "your logs story etcd consul nomad vault jepsen tlc"),
+        ("map.html", "Map: agents, zones and shards", "map agents federation zones regions shards migration"),
+        ("docs/", "Docs: guides and reference", "docs documentation manual help reference glossary api"),
+    ];
 
     /// How much of a lesson was read.
     #[must_use]
@@ -33,20 +48,6 @@ pub mod bar {
     pub const LOG: &str = "Log";
     /// The name of the group of views.
     pub const VIEWS: &str = "Views";
-    /// Opens the share dialog.
-    pub const SHARE: &str = "Share";
-    /// The share button's tooltip.
-    pub const SHARE_TITLE: &str = "A link to this very moment, or a file";
-    /// To lecture mode.
-    pub const LECTURE: &str = "Lecture mode (L)";
-    /// Out of lecture mode.
-    pub const LEAVE_LECTURE: &str = "Leave lecture mode (L)";
-    /// Help.
-    pub const HELP: &str = "Keys and help";
-    /// To the light theme.
-    pub const TO_LIGHT: &str = "Light theme";
-    /// To the dark theme.
-    pub const TO_DARK: &str = "Dark theme";
     /// Beside the name of a live cluster.
     pub const LIVE: &str = "live";
     /// The live cluster has disconnected.
@@ -66,25 +67,8 @@ pub mod bar {
     pub const OPEN_INSPECTOR: &str = "Inspector";
 }
 
-/// The dialog that shares a run.
+/// Shared links.
 pub mod share {
-    /// Title.
-    pub const TITLE: &str = "Share this moment";
-    /// Over the note.
-    pub const NOTE: &str = "A note to show with the link (optional)";
-    /// The note's placeholder.
-    pub const NOTE_EXAMPLE: &str = "n1 has just crashed. Who can win the next election?";
-    /// The checkbox's label.
-    pub const LECTURE: &str = "Open in lecture mode";
-    /// Copies the link.
-    pub const COPY: &str = "Copy link";
-    /// Saves the records.
-    pub const SAVE: &str = "Save as a trace file";
-    /// Opens the page with snippets and exports.
-    pub const EMBED: &str = "Embed, or export as an image or video";
-    /// Replaces the link if the run has no scenario.
-    pub const NO_LINK: &str = "A link holds a scenario, and this run has none: it comes from a live cluster or from a file. \
-        Save the trace and share that file.";
     /// Over a note that came with a link.
     pub const FROM_LINK: &str = "Note";
 }
@@ -178,49 +162,6 @@ pub mod notice {
 
 /// The help sheet.
 pub mod help {
-
-    /// Title.
-    pub const TITLE: &str = "Keys and signs";
-    /// Describes the page in one line.
-    pub const ABOUT: &str =
-        "Every picture, panel and mark shows one instant of one recorded run. Move the cursor and all of them follow.";
-    /// The link to the documentation site.
-    pub const DOCS: &str = "Read the documentation";
-    pub const STORY: &str = "Open your cluster's logs";
-    pub const MAP: &str = "See a federation on a map";
-    /// Key and what it does.
-    pub const KEYS: [(&str, &str); 27] = [
-        ("Space", "play, pause"),
-        ("→  ←", "one event forward, back"),
-        ("Shift → ←", "to the next mark, the mark before"),
-        ("Home  End", "to the beginning, to the last record"),
-        ("−  +", "slower, faster"),
-        ("1 … 9", "select a node; in lecture mode ring, lanes, log, votes or blocks"),
-        ("K", "crash the selected node, or restart it"),
-        ("Z", "pause the selected node, or let it go on"),
-        ("T", "time out the selected node"),
-        ("X", "choose nodes to partition; Enter splits"),
-        ("H", "heal all links"),
-        ("P", "ask as a client"),
-        ("V", "both views, ring, lanes, log, votes or blocks"),
-        ("[  ]", "more, less time in the lanes"),
-        ("↑  ↓", "the message in the lanes, the entry in the logs, or the underlined word before, after"),
-        ("/", "search messages and events"),
-        ("S", "copy a link to this moment"),
-        ("L", "lecture mode: large, and one thing at a time"),
-        ("PageDown", "play to the next mark and stop there; again: go there at once"),
-        ("PageUp", "the mark before"),
-        ("B  .", "black screen; any key brings the picture back"),
-        (
-            "N  Shift N",
-            "while a search is open, the next or previous match; otherwise the lesson's question or next page",
-        ),
-        ("I", "open or close the inspector, in lecture mode and on a phone"),
-        ("Ctrl Z  Ctrl Y", "undo, redo"),
-        ("D", "dark or light"),
-        ("Esc", "close, deselect"),
-        ("?", "this sheet"),
-    ];
     /// Over the signs.
     pub const SIGNS_TITLE: &str = "Signs";
     /// Sign and what it means.

@@ -36,12 +36,9 @@ fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> S
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
-/// The product's name.
-pub const NAME: &str = "Quorumscope";
-
 /// The names of the regions, for screen readers.
 pub mod regions {
-    /// The bar at the top.
+    /// The tool bar.
     pub const BAR: &str = "Scenario and view";
     /// The panel at the left.
     pub const LESSON: &str = "Scenario";

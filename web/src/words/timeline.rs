@@ -2,20 +2,6 @@
 
 /// The timeline.
 pub mod time {
-    /// Play.
-    pub const PLAY: &str = "Play";
-    /// Pause.
-    pub const PAUSE: &str = "Pause";
-    /// One event forward.
-    pub const FORWARD: &str = "One event forward";
-    /// One event back.
-    pub const BACK: &str = "One event back";
-    /// To the next mark.
-    pub const NEXT: &str = "To the next mark";
-    /// To the mark before.
-    pub const PREVIOUS: &str = "To the mark before";
-    /// Speed.
-    pub const SPEED: &str = "Speed";
     /// The fastest speed.
     pub const FASTEST: &str = "max";
     /// The cursor.

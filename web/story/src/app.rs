@@ -33,10 +33,6 @@ pub struct App {
 }
 
 impl App {
-    pub fn shows_story(&self) -> bool {
-        self.model.view.is_some()
-    }
-
     fn act(&mut self, action: Action) {
         let watched = |model: &Model| model.view.as_ref().map_or((0, None), |view| (view.tick_ms(), view.selected));
         let (period_before, selected_before) = watched(&self.model);

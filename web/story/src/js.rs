@@ -24,12 +24,12 @@ extern "C" {
     #[wasm_bindgen(js_name = tickEvery)]
     pub fn tick_every(period_ms: u32);
     pub fn measure(element: &Element);
+    #[wasm_bindgen(js_name = measureStrip)]
+    pub fn measure_strip(element: &Element);
     pub fn reveal();
     pub fn save(name: &str, text: &str);
     #[wasm_bindgen(js_name = openTab)]
     pub fn open_tab(address: &str);
-    #[wasm_bindgen(js_name = switchTheme)]
-    pub fn switch_theme();
 }
 
 /// Reads files into a story, in the worker.
@@ -124,10 +124,19 @@ impl Page {
         self.say(words::NOT_HANDED.into());
     }
 
-    /// Acts on a key, and tells whether the page uses it.
-    pub fn key(&self, key: &str, shift: bool) -> bool {
-        let shows_story = self.0.get_component().is_some_and(|app| app.shows_story());
-        Action::of_key(key, shift).filter(|_| shows_story).map(|action| self.act(action)).is_some()
+    /// Carries out a command of the shell, if the page knows it.
+    pub fn command(&self, name: &str, value: &str) {
+        let message = match name {
+            "save-report" => Some(Message::SaveReport),
+            "save-story" => Some(Message::SaveStory),
+            _ => Action::of_command(name, value).map(Message::Act),
+        };
+        message.into_iter().for_each(|message| self.0.send_message(message));
+    }
+
+    /// The timeline has a new width.
+    pub fn resize_strip(&self, width: f64) {
+        self.act(Action::ResizeStrip(width));
     }
 
     /// The timer of the playing cursor has fired.

@@ -12,6 +12,10 @@ const FRAME_MS: u32 = 40;
 const FRAMES_PER_WINDOW: f64 = 300.0;
 /// A story without a clock shows each step this long.
 const STEP_MS: u32 = 900;
+/// The name of each speed, and its factor.
+pub const SPEEDS: [(&str, f64); 3] = [(words::SLOW, 0.25), (words::NORMAL, 1.0), (words::FAST, 4.0)];
+/// The room at each end of the timeline.
+const STRIP_MARGIN_PX: f64 = 8.0;
 /// A click this near to an event means that event. A pointer that moves further drags.
 const REACH_PX: f64 = 5.0;
 /// A selected change of leader shows at least this much before and after it: a few election timeouts.
@@ -48,9 +52,15 @@ pub struct View {
     pub window: Window,
     pub cursor: At,
     pub playing: bool,
+    /// The position in [`SPEEDS`].
+    pub speed: usize,
+    /// The leader at whose mark the playing cursor will stop.
+    leg: Option<usize>,
     pub selected: Option<Finding>,
     /// The picture's width in pixels.
     pub width: f64,
+    /// The timeline's width in pixels.
+    strip: f64,
     /// The pointers that are down.
     pointers: Vec<Pointer>,
 }
@@ -88,6 +98,7 @@ pub enum Action {
         update: bool,
     },
     Resize(f64),
+    ResizeStrip(f64),
     Select(Finding),
     NextLeader,
     PreviousLeader,
@@ -95,6 +106,11 @@ pub enum Action {
     Forward,
     Back,
     TogglePlay,
+    /// Plays up to the next change of leader, or goes there at once if it already does.
+    LeadOn,
+    Speed(usize),
+    Faster,
+    Slower,
     Tick,
     /// Multiplies the window's length, around a pixel or else around the cursor.
     Zoom(f64, Option<f64>),
@@ -121,21 +137,23 @@ impl Action {
     pub const ZOOM_IN: Self = Self::Zoom(0.5, None);
     pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
 
-    /// The action of a key. `words::KEYS` lists the keys.
-    pub fn of_key(key: &str, shift: bool) -> Option<Self> {
-        Some(match key {
-            "ArrowLeft" if shift => Self::Pan(-100.0),
-            "ArrowRight" if shift => Self::Pan(100.0),
-            "ArrowLeft" => Self::Back,
-            "ArrowRight" => Self::Forward,
-            "Home" => Self::Seek(At::MIN),
-            "End" => Self::Seek(At::MAX),
-            " " => Self::TogglePlay,
-            "+" | "=" => Self::ZOOM_IN,
-            "-" => Self::ZOOM_OUT,
-            "0" => Self::Fit,
-            "]" => Self::NextLeader,
-            "[" => Self::PreviousLeader,
+    /// The action of a command of the shell. `static/shell-keys.js` lists their keys.
+    pub fn of_command(name: &str, value: &str) -> Option<Self> {
+        Some(match name {
+            "step-back" => Self::Back,
+            "step-forward" => Self::Forward,
+            "start" => Self::Seek(At::MIN),
+            "end" => Self::Seek(At::MAX),
+            "play" => Self::TogglePlay,
+            "less-time" => Self::ZOOM_IN,
+            "more-time" => Self::ZOOM_OUT,
+            "all-time" => Self::Fit,
+            "next-mark" => Self::NextLeader,
+            "previous-mark" | "lead-back" => Self::PreviousLeader,
+            "lead-on" => Self::LeadOn,
+            "faster" => Self::Faster,
+            "slower" => Self::Slower,
+            "speed" => Self::Speed(value.parse().ok()?),
             _ => return None,
         })
     }
@@ -157,7 +175,11 @@ impl Model {
                     self.notice.take_if(|notice| !matches!(notice, Notice::Trace(_)));
                 }
                 view => {
-                    *view = Some(View::new(index, live, view.as_ref().map_or(800.0, |old| old.width)));
+                    *view = Some(View::new(
+                        index,
+                        live,
+                        view.as_ref().map_or((800.0, 800.0), |old| (old.width, old.strip)),
+                    ));
                     self.notice = None;
                 }
             },
@@ -168,12 +190,24 @@ impl Model {
 
 impl View {
     /// Opens on the first violation, or else on the whole story.
-    fn new(index: Index, live: bool, width: f64) -> Self {
+    fn new(index: Index, live: bool, (width, strip): (f64, f64)) -> Self {
         let story = &index.story;
         let cursor = if live { story.end } else { story.leaders.first().map_or(story.begin, |first| first.from) };
         let violation = story.checks.iter().position(|check| check.holds == Some(false)).filter(|_| !live);
         let window = Window::whole(story);
-        let mut view = Self { index, live, window, cursor, playing: false, selected: None, width, pointers: vec![] };
+        let mut view = Self {
+            index,
+            live,
+            window,
+            cursor,
+            playing: false,
+            speed: 1,
+            leg: None,
+            selected: None,
+            width,
+            strip,
+            pointers: vec![],
+        };
         violation.into_iter().for_each(|check| view.select(Finding::Check(check)));
         view
     }
@@ -208,14 +242,15 @@ impl View {
     }
 
     pub fn overview(&self) -> Scale {
-        Scale::new(Window::whole(self.story()), self.width)
+        let right = (self.strip - STRIP_MARGIN_PX).max(STRIP_MARGIN_PX + 1.0);
+        Scale { window: Window::whole(self.story()), left: STRIP_MARGIN_PX, right }
     }
 
     /// The period of [`Action::Tick`]; 0 while the cursor rests.
     pub fn tick_ms(&self) -> u32 {
         match (self.playing, self.story().axis) {
             (false, _) => 0,
-            (true, Axis::Step) => STEP_MS,
+            (true, Axis::Step) => (f64::from(STEP_MS) / SPEEDS[self.speed].1) as u32,
             (true, Axis::Wall | Axis::Elapsed) => FRAME_MS,
         }
     }
@@ -224,6 +259,16 @@ impl View {
         match *action {
             Action::Say(_) | Action::Offline(_) | Action::Show { .. } => {}
             Action::Resize(width) => self.width = width,
+            Action::ResizeStrip(width) => self.strip = width,
+            Action::Speed(speed) => self.speed = speed.min(SPEEDS.len() - 1),
+            Action::Faster => self.apply(&Action::Speed(self.speed + 1)),
+            Action::Slower => self.speed = self.speed.saturating_sub(1),
+            Action::LeadOn if self.playing && self.leg.is_some() => self.select_neighbour(true),
+            Action::LeadOn => {
+                let story = self.story();
+                self.leg = (0..story.leaders.len()).find(|n| change(story, *n) > self.cursor);
+                self.playing = self.cursor < self.index.last();
+            }
             Action::Select(finding) => self.select(finding),
             Action::NextLeader => self.select_neighbour(true),
             Action::PreviousLeader => self.select_neighbour(false),
@@ -231,7 +276,7 @@ impl View {
             Action::Forward => self.rest_at(self.index.stop_after(self.cursor).unwrap_or(self.cursor)),
             Action::Back => self.rest_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
             Action::TogglePlay => {
-                self.playing = !self.playing;
+                (self.playing, self.leg) = (!self.playing, None);
                 if self.playing && self.cursor >= self.index.last() {
                     self.seek(At::MIN);
                 }
@@ -281,11 +326,14 @@ impl View {
         }
         self.seek(match self.story().axis {
             Axis::Step => self.index.stop_after(self.cursor).unwrap_or(At::MAX),
-            Axis::Wall | Axis::Elapsed => {
-                self.cursor.saturating_add((self.window.length() / FRAMES_PER_WINDOW).ceil() as At)
-            }
+            Axis::Wall | Axis::Elapsed => self
+                .cursor
+                .saturating_add((self.window.length() * SPEEDS[self.speed].1 / FRAMES_PER_WINDOW).ceil() as At),
         });
         self.playing = self.cursor < self.index.last();
+        if let Some(n) = self.leg.filter(|n| change(self.story(), *n) <= self.cursor) {
+            self.select(Finding::Leader(n));
+        }
     }
 
     fn zoom(&mut self, factor: f64, x: Option<f64>) {
@@ -365,6 +413,6 @@ impl View {
 }
 
 /// When a leadership ended, or when it began if it has not ended.
-fn change(story: &Story, leader: usize) -> At {
+pub fn change(story: &Story, leader: usize) -> At {
     story.leaders.get(leader).map_or(story.end, |leadership| leadership.until.unwrap_or(leadership.from))
 }

@@ -207,9 +207,20 @@ fn files_that_tell_nothing_leave_the_story_that_is_shown() {
 fn extreme_times_break_nothing() {
     for (begin, end) in [(At::MIN, At::MAX), (At::MAX, At::MAX), (5, -5)] {
         for axis in [Axis::Wall, Axis::Elapsed, Axis::Step] {
-            let keys = ["End", "+", "ArrowLeft", " ", "]", "-", "Home"].map(|key| Action::of_key(key, false).unwrap());
+            let keys = ["end", "less-time", "step-back", "play", "next-mark", "more-time", "lead-on", "start"]
+                .map(|name| Action::of_command(name, "").unwrap());
             let view = after(Story { axis, begin, end, ..change(100) }, keys.into_iter().chain([Action::Tick]));
             assert!(view.scale().ticks(axis).len() < 20 && scene_of(&view).bars.len() <= 2);
         }
     }
+}
+
+#[test]
+fn leading_on_stops_at_the_next_change_of_leader_at_every_speed() {
+    for speed in [0, 1, 99] {
+        let view =
+            after(change(100), [Action::Speed(speed), Action::LeadOn].into_iter().chain(vec![Action::Tick; 600]));
+        assert_eq!((view.cursor, view.playing, view.selected), (40 * SECOND, false, Some(Finding::Leader(0))));
+    }
+    assert_eq!(after(change(100), [Action::LeadOn, Action::LeadOn]).cursor, 40 * SECOND);
 }

@@ -2,15 +2,10 @@
 
 use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, time};
 
-pub const NAME: &str = "Quorumscope";
-pub const TO_LABORATORY: &str = "Quorumscope: the laboratory";
 pub const TITLE: &str = "Your cluster's story";
-pub const THEME: &str = "Switch between light and dark";
 pub const LIVE: &str = "Live";
 /// The bar's labels, for a narrow and for a wide window.
 pub const OPEN: (&str, &str) = ("Open", "Open files");
-pub const SAVE_REPORT: (&str, &str) = ("↓ Report", "Save report (Markdown)");
-pub const SAVE_STORY: (&str, &str) = ("↓ JSON", "Save story (JSON)");
 pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
 pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor on, in a new tab";
 
@@ -20,6 +15,7 @@ pub const DROP: &str = "Drop files or folders anywhere on this page";
 pub const CHOOSE_FILES: &str = "Choose files";
 pub const CHOOSE_FOLDER: &str = "Choose a folder";
 pub const EXAMPLE: &str = "Open an example";
+pub const MANUAL: &str = "How to collect and read logs";
 pub const PRIVATE: &str = "Your browser reads the files. Nothing leaves it.";
 pub const FORMATS: [(&str, &str); 5] = [
     (
@@ -56,34 +52,22 @@ pub const WINNING_LINES: &str = "Lines that show the election";
 pub const STILL_LEADS: &str = "Leads when the input ends.";
 pub const EARLIER: &str = "Earlier";
 pub const LATER: &str = "Later";
-pub const KEYS_TITLE: &str = "Keys and gestures";
-pub const KEYS: [(&[&str], &str); 7] = [
-    (&["←", "→"], "Previous or next event; or click, or drag on the ruler"),
-    (&["[", "]"], "Previous or next change of leader"),
-    (&["Home", "End"], "Start or end"),
-    (&["Space"], "Play or pause"),
-    (&["+", "-"], "Zoom; or turn the wheel, or pinch"),
-    (&["Shift", "←", "→"], "Pan; or drag the lanes"),
-    (&["0"], "Show all"),
-];
 
 pub const PICTURE: &str = "Lanes over time";
 pub const LANES: &str = "Lanes";
 pub const LEGEND: &str = "Legend";
-pub const CURSOR: &str = "Cursor";
+pub const TOOLS: &str = "Files";
+pub const TIMELINE: &str = "Timeline";
+pub const CURSOR: &str = "Time";
+pub const SLOW: &str = "slow";
+pub const NORMAL: &str = "normal";
+pub const FAST: &str = "fast";
 pub const CAUSE: &str = "cause";
 pub const SYSTEM: &str = "system";
-pub const ALL: &str = "all";
 pub const MESSAGE: &str = "message";
 pub const VIOLATION: &str = "violation";
-pub const PREVIOUS_LEADER: &str = "Previous change of leader";
-pub const NEXT_LEADER: &str = "Next change of leader";
-pub const BACK: &str = "Previous event";
-pub const FORWARD: &str = "Next event";
-pub const PLAY: &str = "Play";
-pub const PAUSE: &str = "Pause";
-pub const ZOOM_IN: &str = "Zoom in";
-pub const ZOOM_OUT: &str = "Zoom out";
+pub const ZOOM_IN: &str = "Show less time";
+pub const ZOOM_OUT: &str = "Show more time";
 pub const FIT: &str = "Show all";
 pub const STATE: &str = "State at the cursor";
 pub const EVENTS: &str = "Events near the cursor";

@@ -78,7 +78,7 @@ fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
         page.click("notice-close").await;
         page.wait_for(none).await;
         // The pointer would be on the next line as well.
-        page.click_on(".brand").await;
+        page.click_on(".clock b").await;
 
         say_something(page).await;
         page.press(Key::Escape.into()).await;
@@ -238,7 +238,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
         }
         fits_sideways(page).await;
         page.screenshot("wide-light-help").await;
-        page.read::<Option<bool>>("document.querySelector('.help').scrollTop = 9999; return null").await;
+        page.read::<Option<bool>>("document.querySelector('.sheet').scrollTop = 9999; return null").await;
         page.screenshot("wide-light-help-end").await;
     });
 }

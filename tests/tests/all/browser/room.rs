@@ -15,7 +15,7 @@ pub const HIDDEN: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)].filter(shown);
     const name = (element) => `${element.className.baseVal ?? element.className} ${element.textContent.slice(0, 20)}`;
     const stage = box(document.querySelector('.picture'));
-    const above = all('.legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .bar, .time, .log, .board');
+    const above = all('.legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .top, .time, .log, .board');
     const apart = (a, b) => a.right <= b.left + 1 || b.right <= a.left + 1 || a.bottom <= b.top + 1 || b.bottom <= a.top + 1;
     return all('.node .body, .node .disk, .node .name, .node .role, .client').flatMap(element => {
         const own = box(element);

@@ -23,7 +23,7 @@ const button = (page, name) => page.getByRole("button", { name, exact: true });
 async function open(page, fragment = "") {
   await page.goto(`${site.url}/map.html${fragment}`);
   await isPaused(page);
-  await page.selectOption("#speed", "16");
+  await page.getByTestId("speed").selectOption("16 ×");
   await page.locator("#slow input").evaluate((box) => (box.checked = false));
 }
 
@@ -44,9 +44,10 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
   await press("Enter", "Escape");
   assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
+  await page.locator("#seek").focus();
   while (!(await page.locator("#procedure").innerText()).includes("serves it")) {
     const before = await page.locator("#clock").innerText();
-    await press(".");
+    await press("ArrowRight");
     await page.locator("#clock").filter({ hasNotText: before }).waitFor();
   }
   assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
@@ -60,10 +61,13 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
 
   const [before, address] = [await picture(page), page.url()];
   await button(page, "Share").click();
+  await page.getByTestId("note").fill("Why <b>n7</b> & not n10?");
+  await button(page, "Copy link").click();
   await page.waitForURL((url) => url.href !== address);
   await page.reload();
   await isPaused(page);
   assert.deepEqual(await picture(page), before);
+  await page.getByTestId("shared-note").getByText("Why <b>n7</b> & not n10?").waitFor();
 }, WIDE);
 
 inTab("an agent that is dragged with the mouse moves in six steps", async (page) => {

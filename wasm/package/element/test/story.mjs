@@ -46,6 +46,7 @@ const cursor = (page) => page.getByTestId("cursor").textContent();
 const ruler = (page) => page.locator(".ruler text").allTextContents();
 
 async function saved(page, button) {
+  await page.getByTestId("share").click();
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByTestId(button).click()]);
   return readFileSync(await download.path(), "utf8");
 }
@@ -64,7 +65,7 @@ inTab("dropped logs show their leaders and the proving lines, and no request lea
     const [, name, number, text] = /^(.+?\.log):(\d+)(2026.{60})/.exec(quote);
     assert.ok(readFileSync(sample(name), "utf8").split("\n")[number - 1].startsWith(text), quote);
   }
-  const own = new RegExp(`^GET ${site.url}/(story|style|quorumscope_story)[\\w.-]+$`);
+  const own = new RegExp(`^GET ${site.url}/(story|style|shell|theme|quorumscope_story)[\\w.-]+$`);
   assert.deepEqual(requests.filter((request) => !own.test(request)), []);
 }, WIDE);
 
@@ -76,7 +77,7 @@ inTab("keys, the wheel and a drag move through a story", async (page) => {
   assert.match(end, /^23:29:[45]/);
   await page.keyboard.press("ArrowLeft");
   assert.ok((await cursor(page)) < end);
-  for (const key of ["Home", "]", "]"]) await page.keyboard.press(key);
+  for (const key of ["Home", "Shift+ArrowRight", "Shift+ArrowRight"]) await page.keyboard.press(key);
   assert.match(await page.locator(".finding.selected .head").textContent(), /^term 3n2/);
   const selected = await cursor(page);
   await page.keyboard.press("Space");
@@ -166,7 +167,7 @@ inTab("a saved story opens from the server, and a live one keeps the view while 
 inTab("the laboratory hands over a folder of logs, keeps a trace, and continues a story", async (page) => {
   LOGS.forEach((log, member) => cpSync(log, join(scratch, "cluster", `${member}`, "raft.log")));
   await page.goto(`${site.url}/index.html`);
-  await page.getByTestId("share").waitFor();
+  await page.getByTestId("scenario").waitFor();
   await page.getByTestId("open-file").setInputFiles(file("run.jsonl", '{"quorumscope_trace":2}\n'));
   await page.locator(".notice.bad", { hasText: "run.jsonl, line 1" }).waitFor();
   await drop(page, [join(scratch, "cluster")]);
@@ -190,7 +191,7 @@ inTab("the example passes axe in both themes, and fits a laptop, a projector and
   await page.getByRole("button", { name: /^term 3 n2/ }).click();
   for (const [width, height] of [[1440, 900], [853, 480], [390, 844]]) {
     await page.setViewportSize({ width, height });
-    await page.getByRole("button", { name: "Switch between light and dark" }).click();
+    await page.getByRole("button", { name: "Switch the theme" }).click();
     const sticksOut = (all) => all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML);
     assert.deepEqual(await page.locator("button, .chooser, section").evaluateAll(sticksOut), []);
     assert.deepEqual(await axe(page), []);

@@ -39,12 +39,7 @@ pub fn Answer(props: &Props) -> Html {
                 <ul class="sentences">{ listed(story.files.iter().map(Html::from)) }</ul>
                 { chooser(words::ADD_FILES.into(), Choice::More, "") }
             </details>
-            <details>
-                <summary>{ words::KEYS_TITLE }</summary>
-                <dl class="shortcuts">{ for words::KEYS.iter().map(|(keys, what)| html! {
-                    <><dt>{ for keys.iter().map(|key| html! { <kbd>{ *key }</kbd> }) }</dt><dd>{ *what }</dd></>
-                }) }</dl>
-            </details>
+            <p class="quiet manual"><a href="docs/logs.html">{ words::MANUAL }</a></p>
         </section>
     }
 }

@@ -4,6 +4,7 @@ mod answer;
 mod now;
 mod picture;
 mod shapes;
+mod timeline;
 
 use quorumscope_core::types::Term;
 use quorumscope_story::{LaneKind, LineId, Story};
@@ -30,6 +31,7 @@ pub fn page(model: &Model, on: &On) -> Html {
                     <picture::Picture view={view.clone()} on={on.clone()} />
                     { now::now(view, on) }
                 </main>
+                <timeline::Timeline view={view.clone()} on={on.clone()} />
             } else {
                 { welcome() }
             }
@@ -53,37 +55,22 @@ fn bar(view: Option<&View>, on: &On) -> Html {
             <><span class="brief">{ short }</span><span class="long">{ long }</span></>
         }
     };
-    let save = |id: &'static str, text, message| {
-        html! {
-            <button data-testid={id} onclick={emits(on, message)}>{ label(text) }</button>
-        }
-    };
     let has_cluster =
         |story: &Story| !story.leaders.is_empty() && story.lanes.iter().any(|lane| lane.kind == LaneKind::Member);
     html! {
-        <header class="bar">
-            <a class="brand" href="index.html" aria-label={words::TO_LABORATORY}>
-                <svg class="mark" viewBox="0 0 20 20" aria-hidden="true">
-                    <path class="quorum" d="M10 1.8A8.2 8.2 0 1 1 3.37 14.82" /><path class="rest" d="M2.21 12.54A8.2 8.2 0 0 1 7.47 2.2" /><circle cx="10" cy="10" r="2.7" />
-                </svg>
-                <span>{ words::NAME }</span>
-            </a>
-            <h1>{ words::TITLE }</h1>
-            if view.is_some_and(|view| view.live) { <span class="live" data-testid="live"><i></i>{ words::LIVE }</span> }
-            <div class="ends">
+        <div class="top">
+            <shell-header page="story" link={view.map(|_| "private")} offers={view.map(|_| "save-report save-story")} />
+            <section class={view.map(|_| "bar")} aria-label={words::TOOLS}>
+                <h1 class="aloud">{ words::TITLE }</h1>
                 if let Some(view) = view {
+                    if view.live { <span class="live" data-testid="live"><i></i>{ words::LIVE }</span> }
                     { chooser(label(words::OPEN), Choice::Files, "") }
-                    { save("save-report", words::SAVE_REPORT, Message::SaveReport) }
-                    { save("save-story", words::SAVE_STORY, Message::SaveStory) }
                     if has_cluster(view.story()) {
                         <button data-testid="continue" title={words::CONTINUE_HINT} onclick={emits(on, Message::Continue)}>{ label(words::CONTINUE) }</button>
                     }
                 }
-                <button class="plain square" aria-label={words::THEME} title={words::THEME} onclick={|_| js::switch_theme()}>
-                    <span class="in-dark">{ glyph(Icon::Sun) }</span><span class="in-light">{ glyph(Icon::Moon) }</span>
-                </button>
-            </div>
-        </header>
+            </section>
+        </div>
     }
 }
 
@@ -144,6 +131,7 @@ fn welcome() -> Html {
                 <p class="quiet">{ words::PRIVATE }</p>
             </div>
             <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>
+            <div class="manual"><a href="docs/logs.html">{ words::MANUAL }</a></div>
         </main>
     }
 }

@@ -5,12 +5,15 @@ use yew::prelude::*;
 
 use super::{MAX_LISTED, hue};
 use crate::index::Index;
+use crate::model::change;
 use crate::scene::{self, Area, Bar, Flag, Owner, Row, Scene, Stroke};
 use crate::window::Scale;
 use crate::words;
 
 /// More messages than these are drawn faintly, so that the roles stay readable.
 const FEW_STROKES: usize = 40;
+/// The least distance between two marks of the timeline.
+const MARK_PX: f64 = 13.0;
 
 pub fn px(value: f64) -> String {
     let tenths = (value * 10.0).round() as i64;
@@ -41,14 +44,27 @@ pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
 }
 
 pub fn overview(index: &Index, scale: Scale) -> Html {
-    let activity: String = scene::activity(index, scale).iter().map(|x| format!("M{} 31v6", px(*x + 1.0))).collect();
+    let activity: String = scene::activity(index, scale).iter().map(|x| format!("M{} 52v5", px(*x + 1.0))).collect();
+    let band = |bar: &Bar| {
+        let Area { left, right, top, height } = bar.area;
+        html! {
+            <g class="band" data-hue={hue(bar.term)}>
+                <rect x={px(left)} width={px((right - left - 1.5).max(1.0))} y={px(top)} height={px(height)} rx="4" />
+                <text x={px(left + 5.0)} y={px(top + 16.0)}>{ &bar.label }</text>
+            </g>
+        }
+    };
+    let mut changes: Vec<_> = (0..index.story.leaders.len()).map(|n| scale.clipped(change(&index.story, n))).collect();
+    changes.dedup_by(|next, kept| (*next - *kept).abs() < MARK_PX);
+    let ticks =
+        scale.ticks(index.story.axis).into_iter().filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
     html! {
         <>
-            <text class="row-name minor" x={px(scale.left - 10.0)} y="27">{ words::ALL }</text>
-            <rect class="whole" x={px(scale.left)} width={px(scale.right - scale.left)} y="6" height="34" rx="3" />
-            <g>{ for scene::reigns(index, scale, 10.0, 18.0).iter().map(bar) }</g>
+            <g>{ for scene::reigns(index, scale, 26.0, 24.0).iter().map(band) }</g>
             <path class="activity" d={activity} />
-            { breaches(index, scale, 46.0) }
+            <g class="mark leader">{ for changes.iter().map(|x| html! { <path d={format!("M{} 15{}", px(*x), sign(None).1)} /> }) }</g>
+            <g class="tick">{ for ticks.map(|(x, label)| html! { <><path d={format!("M{} 60v4", px(x))} /><text x={px(x)} y="75">{ label }</text></> }) }</g>
+            { breaches(index, scale, 60.0) }
         </>
     }
 }

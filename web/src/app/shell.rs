@@ -1,0 +1,98 @@
+//! The laboratory's side of the shell: the header's attributes, the tool bar, and the commands of keys and buttons.
+//!
+//! `static/shell.js` draws the header and its dialogs for all pages, and explains the attributes.
+
+use yew::prelude::*;
+
+use super::{App, dialog};
+use crate::js;
+use crate::keys::{self, Command};
+use crate::model::Action;
+use crate::model::cursor::instant;
+use crate::model::selection::Views;
+use crate::parts::part::part;
+use crate::parts::{bar, help};
+use crate::words::regions;
+
+impl App {
+    /// The header. The laboratory has its tool bar below it, and a lesson has none.
+    pub(super) fn top(&self, has_tools: bool) -> Html {
+        let model = &self.model;
+        let page = match (has_tools, model.offers.past) {
+            (false, _) => "learn",
+            (true, true) => "laboratory",
+            (true, false) => "live",
+        };
+        // A link holds a scenario, so a run without one can only be saved.
+        let (link, offers) = match model.scenario.parsed() {
+            Some(_) => ("run", "save-trace embed"),
+            None => ("none", "save-trace"),
+        };
+        html! {
+            <div class="top" inert={dialog(model.sheet).is_some() || model.blank}>
+                <shell-header {page} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
+                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ bar::panels(&self.on) }</section> }
+                if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
+            </div>
+        }
+    }
+
+    fn tool_bar(&self) -> Html {
+        let model = &self.model;
+        let props = bar::Props {
+            name: model.name(),
+            scenario: model.scenario.clone(),
+            live: !model.offers.past,
+            gone: model.gone,
+            views: model.shown_views(),
+            has_two: model.has_two,
+            board: model.board_kind(),
+            list: model.list.clone(),
+            progress: model.progress.clone(),
+            reseed: self.reseed.clone(),
+            on: self.on.clone(),
+        };
+        part(props, bar::bar)
+    }
+
+    /// The buttons of the tool bar that change or compare the whole run.
+    fn tools(&self) -> Html {
+        html! {
+            <>
+            </>
+        }
+    }
+
+    /// Carries out the command of a key, or of a button of the shell.
+    pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
+        match keys::command(name, value, &self.model) {
+            Some(Command::Do(action)) => self.act(context, action),
+            Some(Command::Focus(selector, sheet)) => {
+                if sheet.is_some() {
+                    self.act(context, Action::Sheet(sheet));
+                }
+                self.wanted = Some(selector);
+            }
+            Some(Command::Help) => self.help = js::shell::help_place(),
+            Some(Command::Embed) => {
+                let model = &self.model;
+                js::files::open_snippets(model.scenario.text(), instant(model.cursor.time).0, panels(model.views));
+            }
+            Some(Command::Link { lecture }) => {
+                self.act(context, Action::Note(value.into()));
+                self.act(context, Action::Share { lecture });
+            }
+            None => {}
+        }
+    }
+}
+
+/// The panels of a figure that come closest to the page's views.
+fn panels(views: Views) -> &'static str {
+    match views {
+        Views::Both => "ring+log",
+        Views::Ring | Views::Board => "ring",
+        Views::Lanes => "ring+lanes",
+        Views::Log => "log",
+    }
+}

@@ -1,0 +1,81 @@
+// The map's timeline and clock. They have the laboratory's classes, and so its look.
+
+import { html, seconds } from "./map-panels.js";
+
+/** Each speed's label and factor. */
+export const SPEEDS = [["1/10 ×", 0.1], ["1/4 ×", 0.25], ["1/2 ×", 0.5], ["1 ×", 1], ["4 ×", 4], ["16 ×", 16]];
+/** The timeline grows in steps of this many milliseconds. */
+const GROWTH_MS = 30_000;
+/** The timeline has room for about this many marks, and leaves out those that would touch. */
+const MAX_MARKS = 60;
+const MAX_TICKS = 6;
+/** The outline of each kind of entry that is a mark. */
+const SIGNS = { action: "M0 5-5.5-5h11Z", decision: "M0-3.8a3.8 3.8 0 1 1 0 7.6a3.8 3.8 0 1 1 0-7.6Z" };
+
+const $ = (id) => document.getElementById(id);
+const update = (element, name, value) => element.getAttribute(name) === String(value) || element.setAttribute(name, value);
+
+/** The times of the log's entries, and the entries that are marks. */
+let [events, marks] = [[], []];
+let drawn;
+
+export function forget() {
+  [events, marks, drawn] = [[], [], null];
+}
+
+/** Takes new entries of the log, and tells whether one of them is a mark. */
+export function take(log) {
+  const before = marks.length;
+  for (const entry of log) {
+    if (events.at(-1) !== entry.time) events.push(entry.time);
+    if (entry.kind in SIGNS && (marks.at(-1)?.time !== entry.time || entry.kind === "action")) marks.push(entry);
+  }
+  return marks.length > before;
+}
+
+export const eventBefore = (time) => events.findLast((at) => at < time);
+export const markBefore = (time) => marks.findLast((mark) => mark.time < time)?.time;
+
+/** Of the marks in one place, an action hides the decisions. */
+function thinned(placeOf) {
+  const shown = [];
+  for (const mark of marks) {
+    const touches = shown.length > 0 && placeOf(mark.time) - placeOf(shown.at(-1).time) < 100 / MAX_MARKS;
+    if (!touches) shown.push(mark);
+    else if (mark.kind === "action" && shown.at(-1).kind !== "action") shown[shown.length - 1] = mark;
+  }
+  return shown;
+}
+
+function drawStrip(start, span, placeOf) {
+  const step = Math.ceil(span / MAX_TICKS / 5000) * 5000;
+  const ticks = Array.from({ length: MAX_TICKS }, (_, index) => index * step).filter((time) => time >= start && time < span);
+  const tick = (time) => html`<svg class="tick" x="${placeOf(time)}%"><path d="M0 60v4"/><text y="75">${time / 1000} s</text></svg>`;
+  const mark = ({ time, kind }) => html`<svg class="mark ${kind}" x="${placeOf(time)}%" y="15"><path d="${SIGNS[kind]}"/></svg>`;
+  $("marks").innerHTML = html`${ticks.map(tick)}${thinned(placeOf).map(mark)}`;
+  Object.assign($("seek"), { min: start, max: span });
+}
+
+/** Draws the bar. It writes only what has changed, because each write costs the frame a layout. */
+export function draw({ frame: { time, end }, setup: { start }, goal, speed }, isRunning) {
+  const span = Math.ceil(Math.max(end, time + 1) / GROWTH_MS) * GROWTH_MS;
+  const placeOf = (at) => (Math.max(0, at - start) / (span - start)) * 100;
+  const look = `${start} ${span} ${marks.length}`;
+  if (drawn !== look) drawStrip(start, span, placeOf);
+  drawn = look;
+  if (!$("seek").matches(":active")) {
+    const place = Math.round((goal ?? time) / 100) * 100;
+    if ($("seek").valueAsNumber !== place) $("seek").value = place;
+  }
+  update($("needle"), "style", `translate:${placeOf($("seek").valueAsNumber).toFixed(2)}%`);
+  if ($("clock").textContent !== seconds(time)) $("clock").textContent = seconds(time);
+  update($("buttons"), "playing", isRunning);
+  update($("buttons"), "speed", speed);
+}
+
+/** The shell's buttons. They need their speeds before they enter the page. */
+export function buttons() {
+  const element = Object.assign(document.createElement("shell-transport"), { id: "buttons" });
+  element.setAttribute("speeds", SPEEDS.map(([label]) => label).join("|"));
+  return element;
+}

@@ -1,0 +1,183 @@
+// What all pages share: the header, the keys, the help sheet, the share dialog and the buttons of the transport bar.
+//
+// A key or a button sends a command: the event `shell-command` on the document, with `{ name, value }`. A page carries
+// out the commands that it knows, and describes its state in the attributes of two elements:
+//
+//   <shell-header page link offers note lecture blank>
+//     page     a name of `PAGES`, or "other"
+//     link     a name of `LINKS`; "page" if it is missing
+//     offers   names of `OFFERS`
+//     note     the note of the link
+//     lecture  "true" or "false"; missing if the page has no lecture mode
+//     blank    "true" while any key must send "escape"
+//   <shell-transport playing speeds speed>
+//     speeds   the labels of the speeds, divided by "|"; `speed` is the index of the chosen one
+
+import { commandOf, keyOf, keysOf } from "./shell-keys.js";
+import { LINKS, MAX_NOTE, OFFERS, PAGES, TRANSPORT, WORDS, header, icon } from "./shell-parts.js";
+
+const ROOT = new URL(".", import.meta.url).href;
+
+const top = () => document.querySelector("shell-header");
+const said = (name) => top()?.getAttribute(name);
+const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+
+/** Calls back with the name and the value of each command. */
+export const onCommands = (callback) => document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
+
+/** Copies the address, and resolves to whether the browser allowed it. */
+export const copyAddress = async () => navigator.clipboard?.writeText(location.href).then(() => true, () => false);
+
+/** A button's tooltip names its key. */
+function entitle(button) {
+  const key = keyOf(button.dataset.command, said("page"));
+  button.title = button.getAttribute("aria-label") + (key ? ` (${key})` : "");
+}
+
+class Header extends HTMLElement {
+  static observedAttributes = ["page", "lecture"];
+
+  connectedCallback() {
+    // The documentation brings the markup along, because it works without scripts.
+    if (!this.firstElementChild) this.innerHTML = header(ROOT);
+    this.attributeChangedCallback();
+  }
+
+  attributeChangedCallback() {
+    for (const link of this.querySelectorAll("[data-page]")) {
+      if (link.dataset.page === this.getAttribute("page")) link.setAttribute("aria-current", "page");
+      else link.removeAttribute("aria-current");
+    }
+    this.querySelectorAll(".ends button").forEach(entitle);
+    this.querySelector('[data-command="lecture"]')?.setAttribute("aria-pressed", this.getAttribute("lecture") === "true");
+  }
+}
+
+class Transport extends HTMLElement {
+  static observedAttributes = ["playing", "speed"];
+
+  connectedCallback() {
+    const button = ([command, label]) =>
+      `<button class="square ${command}" data-command="${command}" data-testid="${command}" aria-label="${label}">${icon(command)}</button>`;
+    this.innerHTML = `${Object.entries(TRANSPORT).map(button).join("")}
+      <label class="speed"><span>${WORDS.speed}</span><select data-testid="speed" aria-label="${WORDS.speed}"></select></label>`;
+    const list = this.querySelector("select");
+    list.append(...this.getAttribute("speeds").split("|").map((label, index) => new Option(label, index)));
+    // After a choice with a pointer, keys go to the page again.
+    let byPointer = false;
+    list.onpointerdown = list.onkeydown = ({ type }) => void (byPointer = type === "pointerdown");
+    list.onchange = () => (send("speed", list.value), byPointer && list.blur());
+    this.querySelectorAll("button").forEach(entitle);
+    this.attributeChangedCallback();
+  }
+
+  attributeChangedCallback() {
+    const play = this.querySelector(".play");
+    if (!play) return;
+    const playing = this.getAttribute("playing") === "true";
+    play.setAttribute("aria-label", playing ? WORDS.pause : TRANSPORT.play);
+    play.innerHTML = icon(playing ? "pause" : "play");
+    entitle(play);
+    this.querySelector("select").value = this.getAttribute("speed");
+  }
+}
+
+// Dialogs
+
+/** Opens a dialog. It lies in the header, so lecture mode enlarges it. The browser keeps the focus in it. */
+function openSheet(id, title, content) {
+  top().insertAdjacentHTML("beforeend", `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
+    <div class="sheet-title"><h2>${title}</h2><button id="${id}-close" aria-label="${WORDS.close}">${icon("close")}</button></div>${content}
+  </dialog>`);
+  const dialog = top().lastElementChild;
+  dialog.onclose = () => dialog.remove();
+  dialog.querySelector("button").onclick = () => dialog.close();
+  // The backdrop reports its events as the dialog's own.
+  dialog.onpointerdown = ({ clientX: x, clientY: y }) => {
+    const { left, right, top, bottom } = dialog.getBoundingClientRect();
+    dialog.onclick = x < left || x > right || y < top || y > bottom ? () => dialog.close() : null;
+  };
+  dialog.showModal();
+  return dialog;
+}
+
+/** A page may add its own signs to `#help-more`. */
+function openHelp() {
+  const { about, manual } = PAGES[said("page")] ?? {};
+  const row = ([keys, , meaning]) => `<div><dt>${Object.keys(keys).map((key) => `<kbd>${key}</kbd>`).join(" ")}</dt><dd>${meaning}</dd></div>`;
+  const link = manual ? `<a href="${ROOT}${manual[1]}" data-testid="manual">${manual[0]}</a>` : "";
+  openSheet("help", WORDS.help, `${about ? `<p>${about} ${link}</p>` : ""}
+    <dl class="keys">${keysOf(said("page")).map(row).join("")}</dl><div id="help-more"></div>`);
+}
+
+function openShare() {
+  const kind = said("link") ?? "page";
+  const note = `<label>${WORDS.note}<textarea data-testid="note" rows="3" maxlength="${MAX_NOTE}" placeholder="${WORDS.noteExample}"></textarea></label>`;
+  const tick = `<label class="tick"><input type="checkbox" data-testid="in-lecture"${said("lecture") === "true" ? " checked" : ""}>${WORDS.inLecture}</label>`;
+  const copy = `<p class="copy"><button data-testid="copy-link">${icon("link")}${WORDS.copy}</button><span role="status"></span></p>`;
+  const form = { run: note + (said("lecture") ? tick : "") + copy, page: copy }[kind];
+  const offer = (name) => `<button data-command="${name}" data-testid="${name}"><b>${OFFERS[name][0]}</b> ${OFFERS[name][1]}</button>`;
+  const offers = said("offers")?.split(" ").filter(Boolean).map(offer).join("");
+  const dialog = openSheet("share-dialog", WORDS.share, `<p${form ? "" : ' data-testid="no-link"'}>${LINKS[kind]}</p>
+    ${form ?? ""}${offers ? `<div class="offers">${offers}</div>` : ""}`);
+  const find = (selector) => dialog.querySelector(selector);
+  if (kind === "run") find("textarea").value = said("note") ?? "";
+  find(".copy button")?.addEventListener("click", async () => {
+    if (kind === "page") return (find("[role=status]").textContent = (await copyAddress()) ? WORDS.copied : WORDS.notCopied);
+    dialog.close();
+    send(find(":checked") ? "copy-lecture-link" : "copy-link", find("textarea").value);
+  });
+  find(".copy button, .offers button").focus();
+}
+
+// Input
+
+function onClick({ target, detail }) {
+  const button = target.closest?.("[data-command]");
+  if (!button) return;
+  button.closest("dialog")?.close();
+  // After a click with a pointer, Space plays. It does not press the same button again.
+  if (detail > 0) document.activeElement.blur();
+  send(button.dataset.command);
+}
+
+const FIELDS = "textarea, select, input:not([type=range], [type=checkbox], [type=file])";
+
+/** Whether the element that has the focus uses this key itself. */
+function isTaken({ target, key }) {
+  if (target.matches(FIELDS)) return true;
+  if (key === "Enter") return target.matches("button, a, summary, input, [data-keys]");
+  if (key === " ") return target.matches("button, summary, input:not([type=range]), [data-keys][role=button]");
+  return ["Home", "End", "PageUp", "PageDown"].includes(key) && target.matches(".scrolls");
+}
+
+function onKey(event) {
+  const { target, key } = event;
+  // A browser's autofill sends key events without a key.
+  if (!top() || !key || event.defaultPrevented || event.isComposing) return;
+  const dialog = top().querySelector("dialog[open]");
+  if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
+  let command = commandOf(event, said("page"));
+  if (said("blank") === "true") command = "escape";
+  // A dialog of the page's own makes the header inert, and keeps all keys but Escape.
+  else if (top().closest("[inert]")) command = key === "Escape" && command;
+  else if (key === "Escape" && target.matches(FIELDS)) return target.blur();
+  else if (isTaken(event)) return;
+  if (!command) return;
+  // Escape also closes the browser's own popovers.
+  if (key !== "Escape") event.preventDefault();
+  send(command, key);
+}
+
+/** The commands that the shell carries out itself. `theme.js` has one more. */
+const COMMANDS = {
+  help: openHelp,
+  share: openShare,
+  search: () => document.querySelector("pagefind-searchbox input")?.focus(),
+};
+
+customElements.define("shell-header", Header);
+customElements.define("shell-transport", Transport);
+document.addEventListener("click", onClick);
+addEventListener("keydown", onKey);
+onCommands((name) => COMMANDS[name]?.());
