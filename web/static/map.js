@@ -245,7 +245,7 @@ function onFrame(now) {
   }
   [requested, lastFrame] = [false, now];
   draw(slow && state.playing);
-  if (!state.playing && state.goal === null) return;
+  if (!state.playing && state.goal === null) return void (state.leg = false);
   if (!advancing && TURNS[turn] === drawPicture) {
     advancing = true;
     // The engine begins after this frame is painted, so that the two do not compete for a processor.

@@ -1,0 +1,132 @@
+// Checks that all pages share one header, one theme and one table of keys. A plain static server sends them from a folder.
+import assert from "node:assert/strict";
+import test, { after } from "node:test";
+import { ROOT, axe, launch, newTab, serve } from "../../../wasm/package/element/test/harness.mjs";
+
+const [browser, site] = await Promise.all([launch(), serve(ROOT)]);
+after(() => Promise.all([browser.close(), site.close()]));
+const HOME = `${site.url}/dist/`;
+const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce" };
+const WIDE = { ...PHONE, viewport: { width: 1440, height: 900 } };
+
+/** Each link of the header, its address, and something that shows that its page runs. */
+const PAGES = [
+  ["Learn", "#learn", "[data-node]"],
+  ["Laboratory", "#laboratory", "[data-node]"],
+  ["Live", "#live", "main:not(#still, #not-there)"],
+  ["Your logs", "story.html", "[data-testid=example]"],
+  ["Map", "map.html", "#picture .site"],
+  ["Docs", "docs/", "article"],
+];
+
+const link = (tab, name) => tab.getByRole("navigation", { name: "Quorumscope" }).getByRole("link", { name, exact: true });
+
+/** Runs in the page. It lists the header's links that a finger can reach without scrolling. */
+function reachable(links) {
+  const isOnTop = (link) => {
+    const { left, right, top } = link.getBoundingClientRect();
+    return [left + 2, right - 2].every((x) => document.elementFromPoint(x, top + 10) === link) && link.scrollWidth <= link.clientWidth;
+  };
+  return links.filter(isOnTop).map(({ textContent, href }) => [textContent, href]);
+}
+
+async function reachesAll(tab) {
+  assert.deepEqual(await tab.locator(".places a").evaluateAll(reachable), PAGES.map(([name, path]) => [name, HOME + path]), tab.url());
+}
+
+async function arrive(tab, [name, , running]) {
+  await link(tab, name).click();
+  await tab.locator(".places [aria-current=page]", { hasText: name }).waitFor();
+  await tab.locator(running).first().waitFor({ state: "attached" });
+}
+
+test("on a phone every page reaches every other, keeps the theme, and answers the same keys", async () => {
+  const tab = await newTab(browser, PHONE);
+  // The theme must be there before the body is.
+  await tab.addInitScript(() => {
+    const note = () => document.body && (window.firstTheme ??= String(document.documentElement.dataset.theme));
+    new MutationObserver(note).observe(document, { childList: true, subtree: true });
+  });
+  const theme = () => tab.evaluate(() => document.documentElement.dataset.theme);
+  const check = async () => {
+    await reachesAll(tab);
+    assert.deepEqual([await tab.evaluate(() => window.firstTheme), await theme()], ["dark", "dark"], tab.url());
+    assert.ok(await tab.evaluate(() => document.documentElement.scrollWidth <= innerWidth), tab.url());
+    assert.deepEqual(await axe(tab), [], tab.url());
+    for (const [key, name] of [["?", "Keys and help"], ["s", "Share"]]) {
+      await tab.keyboard.press(key);
+      await tab.getByRole("dialog", { name }).waitFor();
+      assert.deepEqual(await axe(tab), [], `${name} at ${tab.url()}`);
+      await tab.keyboard.press("Escape");
+      await tab.locator("dialog").waitFor({ state: "detached" });
+    }
+    for (const expected of ["light", "dark"]) {
+      await tab.keyboard.press("d");
+      assert.equal(await theme(), expected);
+    }
+  };
+  await tab.goto(`${HOME}docs/rules/raft.majority-quorum.html`);
+  await tab.getByTestId("theme").click();
+  await reachesAll(tab);
+  for (const page of PAGES) {
+    await arrive(tab, page);
+    await check();
+  }
+  const figureTheme = (figure) => figure.shadowRoot.querySelector(".frame").style.colorScheme === "dark";
+  assert.ok(await tab.locator("quorum-scope").first().evaluate(figureTheme));
+  await tab.goto(`${HOME}snippets.html`);
+  await check();
+  // A static server has no live cluster, and the browser reports that.
+  assert.deepEqual(tab.messages.filter((message) => !message.includes("404")), []);
+  await tab.close();
+});
+
+test("laboratory, story and map have the same transport bar, and the same keys move it", async () => {
+  const tab = await newTab(browser, WIDE);
+  await tab.goto(`${HOME}#laboratory`);
+  await tab.locator("[data-node]").first().waitFor();
+  const { width, height } = await tab.locator(".stage").boundingBox();
+  assert.ok(width * height > (1440 * 900) / 2, `the stage has ${width} × ${height} pixels`);
+
+  const clock = tab.locator(".clock b");
+  const moves = async (key) => {
+    const before = await clock.textContent();
+    await tab.keyboard.press(key);
+    await clock.filter({ hasNotText: before }).waitFor();
+    await tab.locator('shell-transport[playing="false"]').waitFor();
+  };
+  const bars = [];
+  const check = async () => {
+    await tab.locator('shell-transport[playing="false"]').waitFor();
+    bars.push(await tab.locator(".time shell-transport button").evaluateAll((all) => all.map((it) => [it.title, it.getBoundingClientRect().toJSON()])));
+    const speed = Number(await tab.getByTestId("speed").inputValue());
+    await tab.keyboard.press("+");
+    await tab.locator(`shell-transport[speed="${speed + 1}"]`).waitFor();
+    for (const key of ["Shift+ArrowRight", "Home", "ArrowRight"]) await moves(key);
+  };
+  await check();
+  await arrive(tab, PAGES[3]);
+  await tab.getByTestId("example").click();
+  await check();
+
+  await arrive(tab, PAGES[1]);
+  await tab.getByTestId("scenario").click();
+  await tab.keyboard.type("agent");
+  await tab.keyboard.press("Enter");
+  await tab.waitForURL(`${HOME}map.html`);
+  await check();
+  assert.equal(bars[0].length, 5);
+  assert.deepEqual(bars, [bars[0], bars[0], bars[0]]);
+  assert.deepEqual(tab.messages, []);
+  await tab.close();
+});
+
+test("without scripts, the documentation has its links and no dead button", async () => {
+  const tab = await newTab(browser, { ...PHONE, javaScriptEnabled: false });
+  await tab.goto(`${HOME}docs/rules/raft.majority-quorum.html`);
+  assert.ok(await tab.getByTestId("theme").isHidden());
+  await link(tab, "Docs").click();
+  await tab.locator("article").getByRole("link", { name: "Your logs" }).click();
+  assert.equal(tab.url(), `${HOME}story.html`);
+  await tab.close();
+});
