@@ -50,8 +50,11 @@ impl Opened {
 /// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
 #[must_use]
 pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
-    if fragment.len() < 2 {
+    if fragment.len() < 2 || fragment == "#learn" {
         return None;
+    }
+    if fragment == "#laboratory" {
+        return Some(Ok(Opened::of(&crate::scenarios::LESSONS[0])));
     }
     if !fragment.starts_with("#v") {
         return Some(Err(notice::UNKNOWN_ADDRESS.into()));

@@ -280,7 +280,7 @@ impl<P: Subject> World<P> {
     }
 
     /// Marks the session open, sends the waiting operations, and starts the workload unless it is running.
-    fn opened(&mut self, index: usize, cause: Option<RecordId>) {
+    pub(crate) fn opened(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         client.open = true;
         for wish in std::mem::take(&mut client.wishes) {

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Class;
-use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::machine::any::{AnyMachine, MachineKind};
+use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::sim::TRUE_RATE_PPM;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Term};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term, Wall};
 
 use super::given::{self, InvalidStart};
 pub use super::network::{Between, Network};
@@ -87,6 +88,22 @@ pub struct MachineSetup {
     pub kind: MachineKind,
     /// After how much log time an unused session expires; `None` for the usual time.
     pub session_timeout: Option<Span>,
+    /// The clients up to this one have a session from the start, which no entry opens.
+    pub open_sessions: Option<ClientId>,
+}
+
+impl MachineSetup {
+    /// The machine before the first entry.
+    pub(crate) fn empty(self) -> Sessions<AnyMachine> {
+        let mut machine = Sessions::of(AnyMachine::new(self.kind));
+        if let Some(limit) = self.session_timeout {
+            machine = machine.with_idle_limit(limit);
+        }
+        for client in 1..=self.open_sessions.map_or(0, |last| last.0) {
+            machine.apply(LogIndex::ZERO, Wall(0), ClientId(client), RequestNumber(0), &Payload::Open.encode());
+        }
+        machine
+    }
 }
 
 /// A client.

@@ -92,10 +92,7 @@ pub(crate) trait Subject: Deceive {
 
 /// The machine that a log drives, with the session rules that hold.
 fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
-    let mut machine = Sessions::of(AnyMachine::new(setup.kind));
-    if let Some(limit) = setup.session_timeout {
-        machine = machine.with_idle_limit(limit);
-    }
+    let mut machine = setup.empty();
     if !rules.on(Rule::ExactlyOnce) {
         machine = machine.without_deduplication();
     }

@@ -268,7 +268,10 @@ where
         }
         self.watch_given(began);
         for client in 0..self.clients.len() {
-            self.open_session(client, Some(began));
+            match self.setup.machine.open_sessions {
+                Some(_) => self.opened(client, Some(began)),
+                None => self.open_session(client, Some(began)),
+            }
         }
         self.settle();
     }

@@ -7,10 +7,11 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::machine::any::{AnyCommand, AnyMachine};
-use quorumscope_core::machine::session::{Payload, Sessions};
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use crate::sim::MachineSetup;
 use crate::view::View;
 
 /// The longest log that is replayed for display. A longer one would take more than a frame.
@@ -30,11 +31,15 @@ pub fn state_of(
         let own = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
         entries.push(own.or_else(|| earlier(index))?);
     }
-    let machine = entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
-        Payload::Command { command, .. } if entry.kind == EntryKind::Command => AnyCommand::decode(&command),
+    let (machine, session) = entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
+        Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
+            Some((AnyCommand::decode(&command)?, session))
+        }
         Payload::Command { .. } | Payload::Open | Payload::Close => None,
     })?;
-    let mut sessions = Sessions::of(AnyMachine::new(machine.kind()));
+    // A session that no entry has opened was there from the start.
+    let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);
+    let mut sessions = MachineSetup { kind: machine.kind(), session_timeout: None, open_sessions }.empty();
     for entry in entries {
         if entry.kind == EntryKind::Command {
             sessions.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
@@ -85,6 +90,12 @@ mod tests {
         let ttl = include_str!("../../../tests/scenarios/ttl.toml");
         assert_eq!(rows(ttl, 1_500), vec![vec![row("x", "1"), row("y", "2")]; 3]);
         assert_eq!(rows(ttl, 2_900), vec![vec![row("y", "2")]; 3]);
+    }
+
+    #[test]
+    fn a_command_needs_no_opening_entry_if_sessions_are_open_from_the_start() {
+        let paxos = include_str!("../../../tests/scenarios/paxos-single-decree.toml");
+        assert_eq!(rows(paxos, 200), vec![vec![row("x", "1")]; 3]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload}
 /// Longest run: an hour of virtual time.
 const MAX_UNTIL: Span = Span::from_secs(3_600);
 
-pub(crate) const KEYS: [&str; 20] = [
+pub(crate) const KEYS: [&str; 21] = [
     "name",
     "about",
     "protocol",
@@ -32,6 +32,7 @@ pub(crate) const KEYS: [&str; 20] = [
     "disk",
     "machine",
     "session_timeout",
+    "open_sessions",
     "protocol-config",
     "logs",
     "node",
@@ -104,6 +105,9 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     }
     if !clients.is_empty() {
         scenario.clients = clients;
+    }
+    if document.read("open_sessions", Value::flag)? == Some(true) {
+        scenario.machine.open_sessions = scenario.clients.iter().map(|client| client.id).max();
     }
     scenario.setup().validate().map_err(|error| {
         let at = culprit(document, scenario, &error).map(|value| value.tree.span().start);

@@ -57,6 +57,7 @@ impl File {
         self.put_if(scenario.disk != default.disk, "disk", range(scenario.disk));
         self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
         self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
+        self.put_if(scenario.machine.open_sessions.is_some(), "open_sessions", line(&true));
     }
 
     fn network(&mut self, network: &Network) {

@@ -72,7 +72,7 @@ fn hints_and_notices_cover_nothing_on_a_phone_in_the_light() {
 #[test]
 fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         let none = "return document.querySelector('.notice') === null";
         say_something(page).await;
         page.click("notice-close").await;
@@ -246,7 +246,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
 /// A value that fits no cell of a log is shown in full by its title and, once it is chosen, by the inspector.
 async fn in_full(page: &Page, server: &Server) {
     const VALUE: &str = "0123456789012345678901234567890123456789";
-    page.open(&server.page).await;
+    page.open(&server.laboratory()).await;
     page.choose("speed", super::story::TENTH).await;
     page.click("play").await;
     page.until("a leader", |seen| seen.leader().is_some()).await;

@@ -22,7 +22,7 @@ const JOINT: &str = "return document.querySelector('[data-testid=hint]').textCon
 
 /// Opens a scenario of the list and goes to a time of it.
 pub async fn open_at(page: &Page, server: &Server, scenario: &str, seconds: f64) {
-    page.open(&server.page).await;
+    page.open(&server.laboratory()).await;
     page.choose("scenario", scenario).await;
     // The title is that of the run that is seen, not of the one that is asked for.
     page.wait_for(&format!("return document.querySelector('[data-testid=scenario]').dataset.running === '{scenario}'"))
@@ -118,7 +118,7 @@ fn a_joint_configuration_is_drawn_with_both_halves() {
 #[test]
 fn members_are_changed_from_a_node_and_by_the_form_of_the_leader() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         open_details(page, "own-run").await;
         page.choose("own-voters", "3").await;
         page.choose("own-spare", "2").await;

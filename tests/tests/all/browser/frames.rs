@@ -15,7 +15,7 @@ const FRAMES: usize = 600;
 #[ignore = "a measurement"]
 fn script_times_of_frames_are_measured_at_normal_speed() {
     browse_alone(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.click("play").await;
         let mut times: Vec<f64> = Vec::new();
         let begun = Instant::now();

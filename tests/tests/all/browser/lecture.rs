@@ -74,7 +74,7 @@ fn in_lecture_mode_the_last_row_can_read_everything_in_the_light() {
 #[test]
 fn a_speaker_leads_from_mark_to_mark_and_blanks_the_screen() {
     browse(Look { size: (1280, 720), ..Look::WIDE }, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.press('l').await;
         let begun = page.seen().await;
         page.press(Key::PageDown.into()).await;

@@ -28,7 +28,7 @@ async fn do_something(page: &Page) {
 #[test]
 fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
         page.share().await;
@@ -47,7 +47,7 @@ fn a_link_opens_the_same_moment_with_all_that_was_done_by_hand() {
 #[test]
 fn half_a_link_says_one_clear_thing_and_the_page_still_works() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.share().await;
         page.until("the link is there", |seen| !seen.notices.is_empty()).await;
         let link = page.address().await;
@@ -75,7 +75,7 @@ async fn follow(page: &Page, fragment: &str) {
 #[test]
 fn a_link_that_comes_to_an_open_page_opens_its_run_and_a_broken_one_leaves_what_runs() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
         page.share().await;
@@ -83,7 +83,7 @@ fn a_link_that_comes_to_an_open_page_opens_its_run_and_a_broken_one_leaves_what_
         let link = page.address().await;
         let fragment = link[link.find('#').expect("a link has a fragment")..].to_owned();
 
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         let other = page.seen().await;
         assert_ne!(other.time, shared.time);
         page.read::<Option<bool>>("window.same = true; return null").await;
@@ -121,7 +121,7 @@ const HOLD: &str = r#"
 #[test]
 fn before_a_run_is_there_the_page_says_that_it_computes_it_and_gives_no_verdict() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         do_something(page).await;
         let shared = page.seen().await;
         page.share().await;
@@ -166,7 +166,7 @@ const WORDS: &str = r#"
 #[test]
 fn a_reload_keeps_the_run_and_nothing_of_the_one_before_stays_in_it() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         do_something(page).await;
         let left = page.seen().await;
         page.choose("scenario", "cut-off-leader").await;

@@ -106,6 +106,11 @@ impl Server {
         Self::with_nodes("1")
     }
 
+    /// The address of the laboratory.
+    pub fn laboratory(&self) -> String {
+        format!("{}#laboratory", self.page)
+    }
+
     /// Serves the built page with three native nodes.
     pub fn cluster() -> Self {
         Self::with_nodes("3")

@@ -75,7 +75,7 @@ fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
 #[test]
 fn at_a_zoom_of_150_percent_a_node_is_crashed_and_the_log_is_seen() {
     browse(Look { size: (853, 480), ..Look::WIDE }, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
         let seen = page.until("a leader", |seen| seen.leader().is_some()).await;
         let leader = seen.leader().expect("it was just seen").id.clone();

@@ -58,7 +58,7 @@ pub async fn fits(page: &Page) {
 #[test]
 fn the_theme_follows_the_system_until_it_is_chosen_and_stays_chosen() {
     browse(Look::WIDE.light(), async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         assert_eq!(page.seen().await.theme, "light");
         let ground = "return getComputedStyle(document.body).backgroundColor";
         let light: String = page.read(ground).await;
@@ -66,7 +66,7 @@ fn the_theme_follows_the_system_until_it_is_chosen_and_stays_chosen() {
         page.until("the dark theme", |seen| seen.theme == "dark").await;
         let dark: String = page.read(ground).await;
         assert_ne!(light, dark);
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         assert_eq!(page.seen().await.theme, "dark", "it is kept for the next visit");
     });
 }
@@ -103,7 +103,7 @@ async fn play_up_to_messages(page: &Page) {
 #[test]
 fn messages_travel() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
         let places = most_places_of_a_message(page).await;
         assert!(places > 6, "a message stood in {places} places");
@@ -113,7 +113,7 @@ fn messages_travel() {
 #[test]
 fn messages_step_where_less_motion_is_asked_for() {
     browse(Look::WIDE.still(), async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         play_up_to_messages(page).await;
         page.screenshot("wide-dark-reduced-motion").await;
         let places = most_places_of_a_message(page).await;
@@ -126,7 +126,7 @@ fn messages_step_where_less_motion_is_asked_for() {
 #[test]
 fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.choose("speed", TENTH).await;
         page.click("play").await;
         let seen = page.until("a leader", |seen| seen.leader().is_some()).await;
@@ -152,7 +152,7 @@ fn a_partition_is_drawn_by_choosing_nodes_and_healed() {
 #[test]
 fn drawing_round_a_node_chooses_it() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.click("partition").await;
         let around = "const box = document.querySelector('[data-testid=\"node-n2\"] .body').getBoundingClientRect();
             return [box.left - 20, box.top - 20, box.right + 20, box.bottom + 20];";
@@ -188,7 +188,7 @@ const CLOSEST: &str = r#"
 #[test]
 fn nodes_keep_apart_on_a_small_laptop() {
     browse(Look { size: (1024, 700), ..Look::WIDE }, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         let closest: f64 = page.read(CLOSEST).await;
         assert!(closest > 3.0, "two nodes stand {closest} radii apart");
         page.press(fantoccini::key::Key::End.into()).await;
@@ -203,7 +203,7 @@ fn nodes_keep_apart_on_a_small_laptop() {
 #[test]
 fn a_run_with_a_rule_switched_off_says_so() {
     browse(Look::WIDE.light(), async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.choose("scenario", "cut-off-leader").await;
         for number in 1..4 {
             page.click("turn").await;

@@ -26,7 +26,7 @@ fn a_page_whose_wasm_does_not_load_says_so_in_the_theme_of_the_system() {
         page.screenshot("start-without-wasm").await;
 
         page.devtools("Network.setBlockedURLs", json!({ "urls": [] })).await;
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         assert!(!page.read::<bool>(SAID).await, "it is gone once the page runs");
     });
 }

@@ -50,7 +50,7 @@ async fn tell(page: &Page, server: &Server) {
         let name = format!("{}-{stage}", page.look.name());
         async move { page.screenshot(&name).await }
     };
-    page.open(&server.page).await;
+    page.open(&server.laboratory()).await;
     let first = page.until("five nodes", |seen| seen.nodes.len() == 5).await;
     assert!(first.nodes.iter().all(|node| node.role == "follower" && node.status == "up"), "{first:?}");
     assert_eq!(first.theme, if page.look.dark { "dark" } else { "light" });

@@ -58,7 +58,7 @@ fn a_trace_is_saved_dropped_on_the_page_and_its_scenario_run_again() {
         let recorded = page.seen().await;
         let trace = save(page, "leader-crash.qs-trace").await;
 
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         drop_file(page, "broken.qs-trace", &trace.replacen("\"at\"", "\"when\"", 1)).await;
         let refused = page.until("it is refused", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
         assert!(refused.notices[0].text.starts_with("broken.qs-trace, line 2: "), "{:?}", refused.notices);
@@ -93,7 +93,7 @@ fn a_live_run_is_saved_as_no_link_can_hold_it() {
         let name: String = page.read("return document.querySelector('[data-testid=live] b').textContent").await;
         let trace = save(page, &format!("{}.qs-trace", name.replace(' ', "-"))).await;
 
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         drop_file(page, "live.qs-trace", &trace).await;
         shows(page, "live.qs-trace").await;
         page.press(fantoccini::key::Key::End.into()).await;
@@ -105,7 +105,7 @@ fn a_live_run_is_saved_as_no_link_can_hold_it() {
 #[test]
 fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.read::<()>(
             "return import('./quorumscope_web.js').then(glue => glue.default()).then(({ memory }) => {
                 const original = fetch;
@@ -120,7 +120,7 @@ fn a_trace_is_saved_although_the_pages_memory_grows_meanwhile() {
 #[test]
 fn the_part_that_reads_traces_is_fetched_again_and_the_last_file_or_run_is_seen() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.devtools("Network.enable", json!({})).await;
         for missing in ["*quorumscope_traces.js*", "*quorumscope_traces_bg.wasm*"] {
             page.devtools("Network.setBlockedURLs", json!({ "urls": [missing] })).await;

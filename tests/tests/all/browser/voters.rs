@@ -158,7 +158,7 @@ fn a_change_of_voters_of_the_hybrid_is_told_on_a_phone_in_the_light() {
 
 /// A run of one's own, in which the operator gives votes and takes them, with the mouse.
 async fn change(page: &Page, server: &Server, protocol: &'static str) {
-    page.open(&server.page).await;
+    page.open(&server.laboratory()).await;
     open_details(page, "own-run").await;
     page.choose("own-protocol", protocol).await;
     page.wait_for("return document.querySelector('[data-testid=own-profile]') === null").await;

@@ -3,7 +3,7 @@
 use super::{Built, shown};
 
 /// The others.
-pub static OTHERS: [Built; 34] = [
+pub static OTHERS: [Built; 36] = [
     shown(
         "leader-lost",
         "Leader crash",
@@ -217,6 +217,17 @@ pub static OTHERS: [Built; 34] = [
         include_str!("../../../../tests/scenarios/cluster-state.toml"),
     ),
     shown(
+        "pbft-normal-case",
+        "PBFT's normal case",
+        "|pre-prepare|prepare|commit|three phases|byzantine",
+        100,
+        &[
+            "A client sends x = 1 in a moment. How many rounds of votes come before the replies?",
+            "Crash one backup before [300 ms]. Does y = 2 still get its quorums?",
+        ],
+        include_str!("../../scenarios/pbft-normal-case.toml"),
+    ),
+    shown(
         "pbft-silent-primary",
         "View change",
         "PBFT: the primary falls silent|leader crash|byzantine",
@@ -269,6 +280,17 @@ pub static OTHERS: [Built; 34] = [
             "Jump to the flag ⚑. What is n1 from there on, and who votes in its place?",
         ],
         include_str!("../../../../tests/scenarios/pbft-replaces-convicted.toml"),
+    ),
+    shown(
+        "hotstuff-chain",
+        "HotStuff's chain of three",
+        "|three-chain|blocks|quorum certificate|pipeline",
+        100,
+        &[
+            "A client sends x = 1 in a moment. How many blocks follow its block before it is committed?",
+            "Step on to the last blocks. Why are they empty?",
+        ],
+        include_str!("../../scenarios/hotstuff-chain.toml"),
     ),
     shown(
         "hotstuff-silent-leader",
