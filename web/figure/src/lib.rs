@@ -13,7 +13,7 @@
 //! # Ok::<(), quorumscope_figure::Error>(())
 //! ```
 
-mod draw;
+pub mod draw;
 pub mod glossary;
 pub mod lessons;
 mod named;
@@ -22,6 +22,7 @@ mod recording;
 pub mod scenarios;
 pub mod scene;
 mod script;
+pub mod shape;
 pub mod speed;
 #[cfg(test)]
 mod tests;

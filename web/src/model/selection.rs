@@ -2,35 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId};
-
-/// The object that the inspector shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Selection {
-    /// A node.
-    Node(NodeId),
-    /// One direction of a link.
-    Link(NodeId, NodeId),
-    /// A message on its way: the record that sent it, and the copy.
-    Message(RecordId, u32),
-    /// A position of a node's log.
-    Entry(NodeId, LogIndex),
-    /// A client.
-    Client(ClientId),
-    /// Something that happened.
-    Record(RecordId),
-}
-
-impl Selection {
-    /// The node that shortcuts and proposals apply to.
-    #[must_use]
-    pub fn node(self) -> Option<NodeId> {
-        match self {
-            Self::Node(node) | Self::Entry(node, _) => Some(node),
-            Self::Link(..) | Self::Message(..) | Self::Client(_) | Self::Record(_) => None,
-        }
-    }
-}
+use quorumscope_core::types::NodeId;
+pub use quorumscope_figure::shape::Selection;
 
 /// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

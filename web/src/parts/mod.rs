@@ -6,6 +6,7 @@
 
 pub mod bar;
 pub mod board;
+pub mod canvas;
 pub mod forms;
 pub mod glossary;
 pub mod help;

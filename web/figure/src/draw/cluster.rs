@@ -9,7 +9,7 @@ use quorumscope_lab::view::View;
 use super::pen::{Layer, Motion, Pen, fill, font, stroke, tint};
 use super::theme::{BACKGROUND, BAD, INK, Ink, LINE, MUTED, SIDES, SURFACE};
 use super::{Look, Moment, node};
-use crate::scene::geometry::{Fixed, Point, hull};
+use crate::scene::geometry::{Point, hull};
 use crate::scene::layout::{Anchor, Layout, RING_LIMIT, Size};
 use crate::scene::ring::{self, LaneState};
 use crate::scene::{glyph, motion, table};
@@ -62,8 +62,8 @@ fn network(pen: &mut Pen, view: &View, layout: &Layout) {
             LaneState::Apart => {}
             LaneState::Cut | LaneState::CutOneWay => {
                 pen.path(&lane.path_until(0.46), stroke(BAD, 1.0).dashed(3.0, 4.0));
-                let (at, heading) = (lane.at(0.47), Fixed(lane.heading(0.47), 0));
-                pen.open(format_args!("transform=\"translate({at}) rotate({heading})\""));
+                let (at, heading) = (lane.at(0.47), lane.heading(0.47));
+                pen.open(crate::shape::Shape::turned(at, heading, Vec::new()));
                 pen.path(glyph::BLADE, stroke(BAD, 1.6));
                 pen.close();
             }
@@ -78,8 +78,8 @@ fn timers(pen: &mut Pen, moment: &Moment<'_>, layout: &Layout) {
     let length = TAU * radius;
     for timer in motion::timers(moment.view, layout, moment.time) {
         let (Some(at), Some(node)) = (layout.node(timer.node), moment.view.nodes.get(&timer.node)) else { continue };
-        pen.open(format_args!("transform=\"rotate(-90 {at})\" opacity=\"0.7\""));
-        pen.circle(at, radius, stroke(Ink::of(node.status.term), 2.4).dashed(length, length));
+        pen.open(crate::shape::Shape::turned(at, -90.0, Vec::new()));
+        pen.circle(Point::default(), radius, stroke(Ink::of(node.status.term), 2.4).dashed(length, length));
         pen.close();
         pen.sprite(Layer::Moving, (0, 0), Motion::DashOffset(length * (1.0 - timer.left)));
     }

@@ -3,9 +3,10 @@
 //! A sprite that stays from frame to frame is written once. SMIL shows it for those frames and interpolates its motion.
 //! A renderer without SMIL draws the first frame.
 
-use super::pen::{LAYERS, Motion, Sprite};
+use super::svg::{LAYERS, Sprite, attribute};
 use super::{Look, Moment, document};
 use crate::scene::geometry::Fixed;
+use crate::shape::Motion;
 
 /// Real time between two frames, in milliseconds.
 pub const FRAME_MS: f64 = 100.0;
@@ -61,7 +62,7 @@ impl Film {
         for layer in LAYERS {
             for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {
                 let hidden = if track.first > 0 { " display=\"none\"" } else { "" };
-                body.extend(["<g", hidden, &track.sprite.motion.attribute(), ">"]);
+                body.extend(["<g", hidden, &attribute(track.sprite.motion), ">"]);
                 body.extend([&self.visibility(track), &self.motion(track), &track.sprite.markup, "</g>"]);
             }
         }
@@ -77,9 +78,9 @@ impl Film {
     }
 
     fn motion(&self, track: &Track) -> String {
-        let Some((attribute, first)) = track.sprite.motion.parts() else { return String::new() };
+        let Some((attribute, first)) = parts(track.sprite.motion) else { return String::new() };
         let mut keys = vec![(0, first)];
-        keys.extend((track.first..).zip(track.motions.iter().filter_map(|motion| Some(motion.parts()?.1))));
+        keys.extend((track.first..).zip(track.motions.iter().filter_map(|motion| Some(parts(*motion)?.1))));
         keys.extend(keys.last().map(|(_, last)| (self.frames + HOLD, last.clone())));
         let moves = matches!(track.sprite.motion, Motion::At(_));
         self.animate(if moves { "animateTransform type=\"translate\"" } else { "animate" }, attribute, &keys)
@@ -100,4 +101,9 @@ impl Film {
             values.join(";"),
         )
     }
+}
+
+/// The attribute that a motion sets, and its value as SMIL writes it.
+fn parts(motion: Motion) -> Option<(&'static str, String)> {
+    if let Motion::At(at) = motion { Some(("transform", at.to_string())) } else { motion.attribute() }
 }

@@ -8,8 +8,10 @@ mod cluster;
 mod film;
 mod lanes;
 mod logs;
+pub mod message;
 mod node;
 mod pen;
+mod svg;
 mod theme;
 
 use quorumscope_core::types::{NodeId, Time};
@@ -18,7 +20,8 @@ use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
 
 pub(crate) use film::{FRAME_MS, Film};
-use pen::{LAYERS, Layer, Pen, Sprite, escape, stroke};
+use pen::{Layer, Pen, stroke};
+use svg::{LAYERS, Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
 use crate::Error;
@@ -156,7 +159,7 @@ impl Moment<'_> {
         let (sprites, mut body) = (self.sprites(look), String::new());
         for layer in LAYERS {
             for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
-                body.extend(["<g", &sprite.motion.attribute(), ">", &sprite.markup, "</g>"]);
+                body.extend(["<g", &svg::attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());

@@ -14,7 +14,7 @@ use crate::scene::ring::{NodeShape, VoteDot};
 const LEADING: f64 = 13.0;
 
 pub(super) fn draw(pen: &mut Pen, shape: &NodeShape, layout: &Layout, selected: bool) {
-    pen.open(format_args!("data-node=\"{}\"", shape.id));
+    pen.open(crate::shape::Shape::group(Vec::new()).with("data-node", shape.id.to_string()));
     if selected {
         pen.circle(shape.place, layout.radius + 10.0, stroke(ACCENT, 2.0));
     }

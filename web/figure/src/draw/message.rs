@@ -1,0 +1,56 @@
+//! How is a message drawn? Its kind gives the outline and the letter, and its term the hue.
+
+use quorumscope_lab::trace::face::{self, MessageFace, MessageKind};
+
+use crate::scene::geometry::Point;
+use crate::scene::glyph;
+use crate::shape::ink::{BACKGROUND, INK, MUTED, SOFT};
+use crate::shape::{Ink, Shape, fill, font};
+
+/// How far a message reaches from its centre, in pixels at full scale.
+pub const REACH: f64 = 13.5;
+
+/// The colour of a message: that of its term, or grey for a client's.
+#[must_use]
+pub fn ink(face: &MessageFace) -> Ink {
+    face.term.map_or(SOFT, Ink::of)
+}
+
+/// A message in this colour.
+#[must_use]
+pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
+    let letter = face.sign.map_or(face.letter, |sign| sign.text());
+    Shape::placed(at, scale, outline((face.shape, letter, face.filled), ink)).class("glyph")
+}
+
+/// The subject of a vote, beside a symbol at the origin.
+#[must_use]
+pub fn tag(subject: impl Into<String>) -> Shape {
+    Shape::text(Point::new(13.0, 12.0), subject, font(INK, 10.5).bold().mono().halo()).class("tag")
+}
+
+/// A kind of message as a legend shows it: without a term.
+#[must_use]
+pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
+    let (shape, letter, filled) = kind.look();
+    let letter = if kind.is_answer() && !letter.is_empty() { "±" } else { letter };
+    Shape::placed(at, scale, outline((shape, letter, filled), MUTED))
+}
+
+fn outline((shape, letter, filled): (face::Shape, &str, bool), ink: Ink) -> Vec<Shape> {
+    let (ground, text) = if filled { (ink, BACKGROUND) } else { (BACKGROUND, ink) };
+    let paint = fill(ground).stroke(ink, 1.9);
+    let mut shapes = vec![match shape {
+        face::Shape::Square => Shape::rect(Point::new(-10.5, -10.5), (21.0, 21.0), 4.0, paint),
+        face::Shape::Pill => Shape::rect(Point::new(-13.0, -8.5), (26.0, 17.0), 8.5, paint),
+        face::Shape::Dot => Shape::circle(Point::default(), 4.2, paint),
+        face::Shape::Diamond => Shape::path(glyph::DIAMOND, paint),
+        face::Shape::Triangle => Shape::path(glyph::TRIANGLE, paint),
+        face::Shape::Block => Shape::path(glyph::BLOCK, paint),
+    }];
+    if !letter.is_empty() {
+        let at = Point::new(0.0, if shape == face::Shape::Triangle { 6.5 } else { 4.2 });
+        shapes.push(Shape::text(at, letter, font(text, 12.0).bold()));
+    }
+    shapes
+}

@@ -1,0 +1,86 @@
+//! How do shapes become SVG text?
+//!
+//! Each shape of the top level becomes a sprite: fixed markup and at most one value that changes smoothly, so that
+//! `film` can merge the sprites of many frames. All text passes through [`escape`].
+
+use super::theme::{MONO, Theme};
+use crate::scene::geometry::Point;
+use crate::shape::{Form, Ink, Layer, Motion, Shape};
+
+pub(super) const LAYERS: [Layer; 3] = [Layer::Ground, Layer::Nodes, Layer::Moving];
+
+#[derive(Clone, Debug)]
+pub(super) struct Sprite {
+    pub layer: Layer,
+    /// Tells sprites with the same markup apart.
+    pub key: Option<String>,
+    pub markup: String,
+    pub motion: Motion,
+}
+
+/// The sprites of a panel whose upper left corner is at `origin`.
+pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl Iterator<Item = Sprite> {
+    shapes.into_iter().filter_map(move |shape| {
+        let (layer, motion, key) =
+            (shape.layer, shape.motion, shape.hooks.as_ref().and_then(|hooks| hooks.key.clone()));
+        let markup = markup(&Shape::placed(origin, 1.0, vec![shape.moving(Motion::Rest)]), theme);
+        (!markup.is_empty()).then_some(Sprite { layer, key, markup, motion })
+    })
+}
+
+/// A motion as an attribute, with a space before it.
+pub(super) fn attribute(motion: Motion) -> String {
+    motion.attribute().map_or_else(String::new, |(name, value)| format!(" {name}=\"{value}\""))
+}
+
+/// Empty for a shape that shows nothing.
+fn markup(shape: &Shape, theme: Theme) -> String {
+    let (mut attributes, mut classes) = (attribute(shape.motion), Vec::new());
+    let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
+    let name = shape.element(&mut |name, value| set(name, &value));
+    for (property, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
+        if let Some((Ink([name, light, dark, _]), _)) = part {
+            set(property, if theme == Theme::Dark { dark } else { light });
+            classes.push(format!("{property}-{name}"));
+        }
+    }
+    if matches!(theme, Theme::Auto | Theme::Page) && !classes.is_empty() {
+        set("class", &classes.join(" "));
+    }
+    for (name, node) in shape.hooks.iter().flat_map(|hooks| &hooks.attributes).filter(|(name, _)| *name == "data-node")
+    {
+        set(name, &escape(node));
+    }
+    let content = match &shape.form {
+        Form::Group { shapes, .. } => shapes.iter().map(|shape| markup(shape, theme)).collect(),
+        Form::Text(_, text, font) => {
+            if font.mono {
+                set("font-family", MONO);
+            }
+            escape(text)
+        }
+        Form::Circle(..) | Form::Rect(..) | Form::Path(_) if classes.is_empty() => String::new(),
+        Form::Circle(..) | Form::Rect(..) | Form::Path(_) => return format!("<{name}{attributes}/>"),
+    };
+    if content.is_empty() || attributes.is_empty() {
+        content
+    } else {
+        format!("<{name}{attributes}>{content}</{name}>")
+    }
+}
+
+/// Text as the content of an element or a quoted attribute. Characters that XML forbids become spaces.
+pub(super) fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match letter {
+            '&' => escaped += "&amp;",
+            '<' => escaped += "&lt;",
+            '>' => escaped += "&gt;",
+            '"' => escaped += "&quot;",
+            '\0'..' ' | '\u{fffe}' | '\u{ffff}' => escaped.push(' '),
+            other => escaped.push(other),
+        }
+    }
+    escaped
+}

@@ -1,0 +1,145 @@
+//! Is every label of a picture legible?
+
+use super::{Claim, Font, Form, Motion, Shape};
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Anchor, Size};
+
+/// A box with sides parallel to the picture's.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Bounds {
+    /// The upper left corner.
+    pub from: Point,
+    /// The lower right corner.
+    pub to: Point,
+}
+
+impl Bounds {
+    /// The box with this upper left corner, width and height.
+    #[must_use]
+    pub fn new(from: Point, width: f64, height: f64) -> Self {
+        Self { from, to: from.moved(width, height) }
+    }
+
+    /// The box of the letters of a text with its baseline at a point.
+    #[must_use]
+    pub fn of_text(at: Point, text: &str, font: Font) -> Self {
+        let width = font.width(text);
+        let left = match font.anchor {
+            Anchor::Start => 0.0,
+            Anchor::Middle => width / 2.0,
+            Anchor::End => width,
+        };
+        Self::new(at.moved(-left, -font.size * 0.76), width, font.size * 0.96)
+    }
+
+    /// This box, larger by a margin on each side.
+    #[must_use]
+    pub fn grown(self, margin: f64) -> Self {
+        Self { from: self.from.moved(-margin, -margin), to: self.to.moved(margin, margin) }
+    }
+
+    /// The smallest box around both.
+    #[must_use]
+    pub fn with(self, other: Self) -> Self {
+        let from = Point::new(self.from.x.min(other.from.x), self.from.y.min(other.from.y));
+        Self { from, to: Point::new(self.to.x.max(other.to.x), self.to.y.max(other.to.y)) }
+    }
+
+    /// Its centre.
+    #[must_use]
+    pub fn center(self) -> Point {
+        self.from.towards(self.to, 0.5)
+    }
+
+    /// Whether the two share an area.
+    #[must_use]
+    pub fn overlaps(self, other: Self) -> bool {
+        self.from.x < other.to.x && other.from.x < self.to.x && self.from.y < other.to.y && other.from.y < self.to.y
+    }
+
+    /// The distance to a point; 0 for a point within.
+    #[must_use]
+    pub fn distance(self, point: Point) -> f64 {
+        point.distance(Point::new(point.x.max(self.from.x).min(self.to.x), point.y.max(self.from.y).min(self.to.y)))
+    }
+
+    /// Whether it lies within a picture of this size.
+    #[must_use]
+    pub fn is_within(self, size: Size) -> bool {
+        self.from.x >= 0.0 && self.from.y >= 0.0 && self.to.x <= size.width && self.to.y <= size.height
+    }
+}
+
+/// A text or a solid shape in the picture's coordinates. A circle is a point with a reach.
+struct Placed<'a> {
+    bounds: Bounds,
+    reach: f64,
+    text: Option<&'a str>,
+    claim: Claim,
+}
+
+/// One sentence for each label that is cut off or covered. `taken` are the boxes of what lies over the picture.
+#[must_use]
+pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
+    let solid = |bounds: &Bounds| Placed { bounds: *bounds, reach: 0.0, text: None, claim: Claim::Solid };
+    let mut all: Vec<Placed<'_>> = taken.iter().map(solid).collect();
+    place(shapes, (Point::default(), 1.0), Claim::Free, &mut all);
+    let mut faults = Vec::new();
+    for (index, label) in all.iter().enumerate() {
+        let (Some(text), Claim::Label) = (label.text, label.claim) else { continue };
+        if !label.bounds.is_within(size) {
+            faults.push(format!("\"{text}\" at {} is cut off", label.bounds.from));
+        }
+        for (_, other) in all.iter().enumerate().filter(|(other, _)| *other != index) {
+            if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
+                let (what, at) = (other.text.unwrap_or("a shape"), other.bounds.center());
+                faults.push(format!("\"{text}\" at {} is covered by {what} at {at}", label.bounds.center()));
+            }
+        }
+    }
+    faults
+}
+
+fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Claim, all: &mut Vec<Placed<'a>>) {
+    for shape in shapes {
+        let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
+        let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
+        let claim = if shape.claim == Claim::Free { claim } else { shape.claim };
+        let mut add = |Bounds { from, to }, reach, text| {
+            all.push(Placed { bounds: Bounds { from: point(from), to: point(to) }, reach, text, claim });
+        };
+        match &shape.form {
+            Form::Group { at, scale: inner, shapes, .. } => place(shapes, (point(*at), scale * inner), claim, all),
+            Form::Text(at, text, font) if !text.is_empty() => {
+                add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
+            }
+            Form::Circle(at, radius) if claim == Claim::Solid => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
+            Form::Rect(at, (width, height), _) if claim == Claim::Solid => {
+                add(Bounds::new(*at, *width, *height), 0.0, None);
+            }
+            Form::Text(..) | Form::Circle(..) | Form::Rect(..) | Form::Path(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shape::ink::INK;
+    use crate::shape::{fill, font};
+
+    #[test]
+    fn a_label_is_faulted_for_an_edge_a_text_a_solid_shape_and_a_taken_box() {
+        let (at, size) = (Point::new(50.0, 50.0), Size { width: 100.0, height: 100.0 });
+        let name = |at| Shape::text(at, "n1", font(INK, 12.0));
+        let count = |other: Shape, taken: &[Bounds]| faults(&[name(at).label(), other], size, taken).len();
+        let dot = Shape::circle(Point::default(), 4.0, fill(INK));
+        assert_eq!(count(dot.clone().moving(Motion::At(at)), &[]), 0);
+        assert_eq!(count(dot.clone().solid(), &[]), 0);
+        assert_eq!(count(dot.clone().solid().moving(Motion::At(at)), &[]), 1);
+        assert_eq!(count(Shape::placed(at.moved(0.0, 20.0), 6.0, vec![dot.clone()]).solid(), &[]), 1);
+        assert_eq!(count(name(at.moved(9.0, 4.0)), &[]), 1);
+        assert_eq!(count(name(Point::new(98.0, 90.0)).label(), &[]), 1);
+        assert_eq!(count(dot, &[Bounds::new(at, 30.0, 30.0)]), 1);
+    }
+}

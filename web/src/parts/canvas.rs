@@ -1,0 +1,121 @@
+//! Turns a list of shapes into the page's elements.
+//!
+//! Colours become design tokens in presentation attributes, so any rule of the style sheet overrides them. Wrap a list
+//! that rests in a `part`, so that a frame does not build it again.
+
+use std::rc::Rc;
+
+use quorumscope_figure::shape::ink::BACKGROUND;
+use quorumscope_figure::shape::{Form, Selection, Shape};
+use yew::html::{onclick, onkeydown};
+use yew::prelude::*;
+use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
+
+use crate::model::Action;
+
+/// The attributes that Yew compares by position, which is faster than by name.
+static COMMON: [&str; 25] = [
+    "transform",
+    "class",
+    "fill",
+    "stroke",
+    "stroke-width",
+    "d",
+    "x",
+    "y",
+    "cx",
+    "cy",
+    "r",
+    "width",
+    "height",
+    "rx",
+    "font-size",
+    "text-anchor",
+    "font-weight",
+    "data-testid",
+    "opacity",
+    "fill-opacity",
+    "stroke-dasharray",
+    "stroke-dashoffset",
+    "paint-order",
+    "style",
+    "aria-hidden",
+];
+
+/// A group of these shapes, for the inside of an `svg`. `on` receives what a click or a key selects.
+pub fn canvas(shapes: &[Shape], on: &Callback<Selection>) -> Html {
+    html! { <g fill="none" stroke-linecap="round" stroke-linejoin="round">{ list(shapes, on) }</g> }
+}
+
+/// The usual receiver: it selects.
+pub fn selects(on: &Callback<Action>) -> Callback<Selection> {
+    on.reform(|selection| Action::Select(Some(selection)))
+}
+
+fn list(shapes: &[Shape], on: &Callback<Selection>) -> Html {
+    shapes.iter().map(|shape| element(shape, on)).collect()
+}
+
+fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
+    let (mut values, mut others) = (vec![None; COMMON.len()], Vec::new());
+    let mut set = |name: &'static str, value: AttrValue| match COMMON.iter().position(|common| *common == name) {
+        Some(place) => values[place] = Some(AttributeOrProperty::Attribute(value)),
+        None => others.push((name, value)),
+    };
+    let mut tag = VTag::new(shape.element(&mut |name, value| set(name, value.into())));
+    if let Some((name, value)) = shape.motion.attribute() {
+        set(name, value.into());
+    }
+    for (name, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
+        if let Some((ink, _)) = part {
+            set(name, ink.token().into());
+        }
+    }
+    if let Some(hooks) = &shape.hooks {
+        tag.key = hooks.key.as_deref().map(Into::into);
+        let class = Some(("class", &hooks.class)).filter(|(_, class)| !class.is_empty());
+        let test = hooks.test.as_ref().map(|test| ("data-testid", test));
+        for (name, value) in hooks.attributes.iter().map(|(name, value)| (*name, value)).chain(class).chain(test) {
+            set(name, AttrValue::Rc(value.as_str().into()));
+        }
+        if let Some(selection) = hooks.selects {
+            tag.add_listener(Rc::new(onclick::Wrapper::new(on.reform(move |_| selection))));
+        }
+        if let Some(selection) = hooks.button {
+            tag.add_listener(Rc::new(onkeydown::Wrapper::new(pressed(selection, on.clone()))));
+        }
+        if let Some(title) = &hooks.title {
+            tag.add_child(html! { <title>{ title.clone() }</title> });
+        }
+    }
+    match &shape.form {
+        Form::Group { shapes, .. } => tag.add_child(list(shapes, on)),
+        Form::Text(_, text, font) => {
+            if font.halo {
+                set("stroke", BACKGROUND.token().into());
+                set("stroke-width", "3.5".into());
+                set("paint-order", "stroke".into());
+            }
+            if font.mono {
+                set("style", "font-family:var(--mono)".into());
+            }
+            tag.add_child(text.clone().into());
+        }
+        Form::Circle(..) | Form::Rect(..) | Form::Path(_) => {}
+    }
+    tag.set_attributes(Attributes::Dynamic { keys: &COMMON, values: values.into() });
+    for (name, value) in others {
+        tag.add_attribute(name, value);
+    }
+    tag.into()
+}
+
+/// Makes Enter and Space select, as they press a button.
+fn pressed(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEvent> {
+    Callback::from(move |event: KeyboardEvent| {
+        if event.key() == "Enter" || event.key() == " " {
+            event.prevent_default();
+            on.emit(selection);
+        }
+    })
+}
