@@ -93,7 +93,7 @@ pub fn literal(text: &str) -> String {
 mod tests {
     use std::path::Path;
 
-    use quorumscope_lab::scenario::Scenario;
+    use quorumscope_lab::scenario::{ProtocolName, Scenario};
 
     use super::*;
 
@@ -132,6 +132,13 @@ mod tests {
     }
 
     #[test]
+    fn the_term_view_or_ballot_of_every_protocol_is_explained() {
+        for protocol in ProtocolName::ALL {
+            assert!(index(protocol.presentation().era).is_some(), "{protocol:?}");
+        }
+    }
+
+    #[test]
     fn every_built_in_scenario_marks_known_terms() {
         for built in crate::scenarios::all() {
             let about = Scenario::from_toml(built.toml).expect("it can be read").about;
@@ -141,7 +148,7 @@ mod tests {
         }
     }
 
-    /// Appends the marks without a term in the Rust files of a folder, apart from their tests and comments.
+    /// Appends the marks without a term in the Rust files of a folder, apart from tests, comments and placeholders.
     fn unknown_in(folder: &Path, found: &mut Vec<String>) {
         for entry in std::fs::read_dir(folder).expect("the folder exists") {
             let path = entry.expect("it can be listed").path();
@@ -150,7 +157,10 @@ mod tests {
             } else if !path.to_string_lossy().ends_with("tests.rs") {
                 let code = std::fs::read_to_string(&path).expect("it is text");
                 let lines = code.lines().take_while(|line| *line != "#[cfg(test)]");
-                let names = lines.filter(|line| !line.trim_start().starts_with("//")).flat_map(unknown);
+                let names = lines
+                    .filter(|line| !line.trim_start().starts_with("//"))
+                    .flat_map(unknown)
+                    .filter(|name| !name.starts_with('{'));
                 found.extend(names.map(|name| format!("{}: {name}", path.display())));
             }
         }

@@ -60,7 +60,7 @@ impl App {
     /// The page that asks for the link of a live cluster.
     pub(super) fn door(&self) -> Html {
         let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
-        html! { <div class={classes!("app", self.room().names())}><Door {problem} /></div> }
+        html! { <div class={classes!("app", self.room().names())}>{ self.top(false) }<Door {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.

@@ -72,13 +72,13 @@ fn hints_and_notices_cover_nothing_on_a_phone_in_the_light() {
 #[test]
 fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
     browse(Look::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         let none = "return document.querySelector('.notice') === null";
         say_something(page).await;
         page.click("notice-close").await;
         page.wait_for(none).await;
         // The pointer would be on the next line as well.
-        page.click_on(".brand").await;
+        page.click_on(".clock b").await;
 
         say_something(page).await;
         page.press(Key::Escape.into()).await;
@@ -238,7 +238,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
         }
         fits_sideways(page).await;
         page.screenshot("wide-light-help").await;
-        page.read::<Option<bool>>("document.querySelector('.help').scrollTop = 9999; return null").await;
+        page.read::<Option<bool>>("document.querySelector('.sheet').scrollTop = 9999; return null").await;
         page.screenshot("wide-light-help-end").await;
     });
 }
@@ -246,7 +246,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
 /// A value that fits no cell of a log is shown in full by its title and, once it is chosen, by the inspector.
 async fn in_full(page: &Page, server: &Server) {
     const VALUE: &str = "0123456789012345678901234567890123456789";
-    page.open(&server.page).await;
+    page.open(&server.laboratory()).await;
     page.choose("speed", super::story::TENTH).await;
     page.click("play").await;
     page.until("a leader", |seen| seen.leader().is_some()).await;

@@ -15,7 +15,7 @@ pub const HIDDEN: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)].filter(shown);
     const name = (element) => `${element.className.baseVal ?? element.className} ${element.textContent.slice(0, 20)}`;
     const stage = box(document.querySelector('.picture'));
-    const above = all('.legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .bar, .time, .log, .board');
+    const above = all('.legend li, .tools button, .segments, .panel.open, .hint, .notice, .from-link, .top, .time, .log, .board');
     const apart = (a, b) => a.right <= b.left + 1 || b.right <= a.left + 1 || a.bottom <= b.top + 1 || b.bottom <= a.top + 1;
     return all('.node .body, .node .disk, .node .name, .node .role, .client').flatMap(element => {
         const own = box(element);
@@ -75,7 +75,7 @@ fn on_a_phone_nothing_covers_the_cluster_and_three_nodes_have_a_client() {
 #[test]
 fn at_a_zoom_of_150_percent_a_node_is_crashed_and_the_log_is_seen() {
     browse(Look { size: (853, 480), ..Look::WIDE }, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         page.press(Key::End.into()).await;
         let seen = page.until("a leader", |seen| seen.leader().is_some()).await;
         let leader = seen.leader().expect("it was just seen").id.clone();
