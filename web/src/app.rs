@@ -18,13 +18,11 @@ use crate::parts::help::help;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::share::share;
-use crate::parts::stage::Stage;
 use crate::parts::timeline::TimelineBar;
 use crate::parts::{bar, board, inspector, lanes, lesson, table};
-use crate::scene::layout::{Layout, Size};
+use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::room::Room;
-use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Answer, Source, live, worker};
 use crate::words::{inspect, regions};
@@ -32,6 +30,7 @@ use crate::words::{inspect, regions};
 mod address;
 mod caption;
 mod files;
+mod picture;
 
 /// The storage key of the theme. `index.html` reads it too.
 const THEME: &str = "quorumscope.theme";
@@ -62,8 +61,6 @@ pub struct App {
     ring_size: Size,
     strip_width: f64,
     stage_width: f64,
-    layout: Shared<Layout>,
-    laid_out: (usize, usize, Size),
     watches: Vec<SizeWatch>,
     ring_watch: Option<SizeWatch>,
     /// The dialog that has the focus.
@@ -149,8 +146,6 @@ impl Component for App {
             ring_size: Size::default(),
             strip_width: 800.0,
             stage_width: 860.0,
-            layout: Shared::new(Layout::new(Size::default(), &[], &[])),
-            laid_out: (0, 0, Size::default()),
             watches: Vec::new(),
             ring_watch: None,
             dialog: None,
@@ -222,7 +217,6 @@ impl Component for App {
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.let_pass(context);
         self.keep_address(context);
-        self.lay_out();
         self.tick(context);
         true
     }
@@ -404,18 +398,6 @@ impl App {
         }
     }
 
-    /// Recomputes the layout if the size or the members have changed.
-    fn lay_out(&mut self) {
-        let view = &self.model.cursor.view;
-        let wanted = (view.nodes.len(), view.clients.len(), self.ring_size);
-        if self.laid_out != wanted {
-            self.laid_out = wanted;
-            let nodes: Vec<_> = view.nodes.keys().copied().collect();
-            let clients: Vec<_> = view.clients.keys().copied().collect();
-            self.layout = Shared::new(Layout::new(self.ring_size, &nodes, &clients));
-        }
-    }
-
     /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
     /// enlarges logs that fill the stage.
     fn table_width(&self) -> f64 {
@@ -427,16 +409,6 @@ impl App {
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
-    }
-
-    fn stage(&self) -> Html {
-        let model = &self.model;
-        html! {
-            <Stage view={model.cursor.view.clone()} recent={model.cursor.recent.clone()} insight={model.insight.clone()} layout={self.layout.clone()}
-                time={model.cursor.time} linger={model.linger()} pace={model.pace}
-                selection={model.selection} tool={model.tool.clone()} offers={model.offered()}
-                history={(model.can_undo(), model.can_redo())} on={self.on.clone()} />
-        }
     }
 
     fn lanes(&self) -> Html {

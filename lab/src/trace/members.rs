@@ -78,11 +78,12 @@ impl View {
         if node.liveness == Liveness::Up && self.has_no_say(node) {
             return look.with_new_disk();
         }
-        if role == Role::Leader && node.liveness == Liveness::Up && !self.leads(node) {
-            look.left_behind(self.presentation().old_leader)
-        } else {
-            look
+        if role != Role::Leader || node.liveness != Liveness::Up {
+            return look;
         }
+        let shown = self.presentation();
+        let words = if self.leads(node) { (shown.uncrowned)(node) } else { Some(shown.old_leader) };
+        words.map_or(look, |words| look.left_behind(words))
     }
 
     /// Whether a node stays silent because its disk is new. Raft has a rule for this, which may be off.

@@ -38,6 +38,10 @@ pub struct Presentation {
     pub(crate) role_words: fn(Role) -> &'static str,
     /// The name of a leader whose view is over.
     pub(crate) old_leader: &'static str,
+    /// The name of a node that has won, but leads nobody; `None` for a real leader.
+    pub(crate) uncrowned: fn(&NodeView) -> Option<&'static str>,
+    /// The state that stands beside a node, in a fixed number of lines.
+    pub(crate) notes: fn(&NodeView) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
     pub(crate) campaigned: &'static str,
     /// Its own kinds of messages, for the help sheet.
@@ -100,6 +104,8 @@ impl Presentation {
         inner_era: |_| None,
         role_words: Role::name,
         old_leader: "old leader",
+        uncrowned: |_| None,
+        notes: |_| Vec::new(),
         campaigned: "asked for votes",
         kinds: &[],
         hard_state: "what it has promised",
@@ -129,6 +135,12 @@ impl View {
     #[must_use]
     pub fn presentation(&self) -> &'static Presentation {
         self.runs().presentation()
+    }
+
+    /// The state that stands beside a node in a picture.
+    #[must_use]
+    pub fn notes(&self, node: &NodeView) -> Vec<String> {
+        (self.presentation().notes)(node)
     }
 }
 

@@ -63,7 +63,7 @@ async function recordVideo(figure, { from, to, look, speed, onProgress }, signal
   const canvas = await paint(figure.frame(from, look));
   const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
   const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
-  const show = (time) => Promise.all([paint(figure.frame(time, look), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
+  const show = (time) => Promise.all([paint(figure.frame(time, { ...look, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
   // The last picture stays for a second: the encoder drops the frames that it has not finished when it stops.
   times.push(...Array(30).fill(to));
   recorder.start();

@@ -286,7 +286,7 @@ export class Player {
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
-      svg: this.#figure.frame(this.time, look),
+      svg: this.#figure.frame(this.time, { ...look, playing: this.state === "playing" }),
       nodes: this.#figure.nodes(this.time, look),
       text: text || WORDS.hint,
       stressed: Boolean(this.#caption) && !this.#opening,

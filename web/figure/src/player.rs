@@ -3,6 +3,8 @@
 //! The caller owns the clock and the cursor. No call does more than a slice of work: one that is not done says so, and
 //! the caller repeats it. So a figure can run on the main thread of someone else's page.
 
+use quorumscope_core::few;
+use quorumscope_core::record::Body;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::scenario::{RunError, Scenario};
@@ -11,10 +13,12 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
-use crate::draw::{FRAME_MS, Film, Look, Moment, Panel};
+use crate::draw::{FRAME_MS, Film, Look, Moment, Outlook, Panel};
 use crate::recording::{Event, Recording};
 use crate::scene::lanes;
-use crate::scene::motion::{Loss, Micros};
+use crate::scene::layout::GLIDE_MS;
+use crate::scene::motion::{Loss, Micros, Pace};
+use crate::scene::sides::{groups, is_weakened};
 use crate::script::Script;
 use crate::speed::latency;
 
@@ -136,7 +140,8 @@ impl Figure {
         let order = (from, to, look.clone());
         let begun = self.filming.take().filter(|filming| filming.order == order);
         let mut filming = begun.unwrap_or(Filming { order, next: from, film: Film::default() });
-        filming.film.add(&self.moment(filming.next, look), look);
+        let frame = Look { playing: filming.next < to, ..look.clone() };
+        filming.film.add(&self.moment(filming.next, &frame), look);
         if filming.film.bytes > MAX_FILM_BYTES {
             let reached = filming.next.0 / 1_000;
             return Err(Error::Option(format!("the animation exceeds 8 MB at {reached}ms: end it before that")));
@@ -228,6 +233,7 @@ impl Figure {
             Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
             None => lanes::window(time, self.lanes_span(look), 0.0),
         };
+        let (weakened, glide) = (is_weakened(&self.script.scenario), self.span(GLIDE_MS));
         let timeline = &mut self.recording.timeline;
         let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
         let key = Some((from, to, timeline.position_at(to)));
@@ -237,6 +243,14 @@ impl Figure {
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
-        Moment { view: timeline.view_at(position), time, losses, linger, lanes: &self.lanes.0, window }
+        let ahead =
+            if look.playing && look.pace == Pace::Smooth { timeline.position_at(Time(at.0 + glide as u64)) } else { 0 };
+        let change = (position..ahead).filter_map(|next| timeline.record(next)).find_map(|record| match &record.body {
+            Body::LinksCut { cut } => Some((few::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide)),
+            _ => None,
+        });
+        let view = timeline.view_at(position);
+        let outlook = Outlook { weakened, coming: change.map(|(cut, share)| (groups(view, &cut), share)) };
+        Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window }
     }
 }

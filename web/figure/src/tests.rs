@@ -153,7 +153,7 @@ fn nodes_stay_apart_and_inside_at_any_size() {
             assert!(texts(&figure.frame(Time(u64::MAX), &look)).contains(&NodeId(count).to_string()));
             let layout = look.layout(figure.view(Time(0))).expect("a cluster");
             for (id, at) in layout.nodes() {
-                let margins = [at.x, at.y, layout.size.width - at.x, layout.size.height - at.y];
+                let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
                 assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {look:?}");
                 assert!(layout.nodes().all(|(other, there)| other == id || at.distance(there) > 2.0 * layout.radius));
             }

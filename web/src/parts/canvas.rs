@@ -12,6 +12,7 @@ use yew::prelude::*;
 use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
 
 use crate::model::Action;
+use crate::scene::geometry::Fixed;
 
 /// The attributes that Yew compares by position, which is faster than by name.
 static COMMON: [&str; 25] = [
@@ -118,4 +119,15 @@ fn pressed(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEv
             on.emit(selection);
         }
     })
+}
+
+/// A small picture of shapes around the origin, for a legend.
+pub fn sign(shapes: &[Shape]) -> Html {
+    html! { <svg class="legend-glyph" viewBox="-15 -15 30 30" aria-hidden="true">{ canvas(shapes, &Callback::noop()) }</svg> }
+}
+
+/// A coordinate as SVG reads it.
+#[must_use]
+pub fn px(value: f64) -> String {
+    Fixed(value, 1).to_string()
 }

@@ -45,6 +45,8 @@ pub enum Icon {
     Split,
     /// Two sides with a link.
     Heal,
+    /// A stopwatch.
+    Timer,
     /// A screen on a wall.
     Lecture,
 }
@@ -98,6 +100,7 @@ impl Icon {
             Self::Heal => {
                 ("M5.500 8h5M3.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4ZM12.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4Z", false)
             }
+            Self::Timer => ("M8 4a5 5 0 1 0 0 10A5 5 0 0 0 8 4ZM8 6.500V9l1.800 1.200M6.500 1.800h3", false),
             Self::Lecture => ("M1.500 2.500h13M2.500 2.500v8h11v-8M8 10.500V13M5 14.500 8 12l3 2.500", false),
             Self::Facts => ("M2.500 4h2M7 4h6.500M2.500 8h2M7 8h6.500M2.500 12h2M7 12h6.500", false),
             Self::Lens => ("M7 2.500a4.500 4.500 0 1 0 0 9 4.500 4.500 0 0 0 0-9ZM10.300 10.300l3.400 3.400", false),

@@ -88,7 +88,7 @@ pub fn inspector(props: &Props) -> Html {
     }
 }
 
-/// The answers to "why?". They are above the data and the buttons, because users want them most.
+/// The answers to "why?". They are above the data, because users want them most.
 fn why(props: &Props) -> Html {
     let answer = |why: &Why| {
         html! {
@@ -133,7 +133,8 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let verdict = face::verdict(&props.view, id);
     html! {
         <>
-            <h2>{ words::inspector::node(id) }{ close(props) }</h2>{ why(props) }
+            <h2>{ words::inspector::node(id) }{ close(props) }</h2>
+            { actions_of_node(id, node, cluster.is_voter(id), props.offers, &props.on) }{ why(props) }
             <dl class="values">
                 { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
                 if up {
@@ -163,7 +164,6 @@ fn of_node(id: NodeId, props: &Props) -> Html {
             </dl>
             if !status.progress.is_empty() { { progress(id, node, props) } }
             if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
-            { actions_of_node(id, node, cluster.is_voter(id), props.offers, &props.on) }
             if props.offers.past && props.offers.crash { { actions_of_liar(id, props.insight.lies.as_ref(), &props.view, &props.on) } }
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
             { on_their_way(id, props) }

@@ -15,6 +15,7 @@ pub mod inspector;
 pub mod lanes;
 pub mod lesson;
 pub mod members;
+pub mod menu;
 pub mod message;
 pub mod nodes;
 pub mod operations;

@@ -1,21 +1,27 @@
 //! The stage.
 //!
-//! It has two layers: the static one is redrawn on each event, the moving one on each frame. Above them are the tools
-//! and the legend, which explains only what is visible now. The hint line is below all pictures (`app::caption`).
+//! The ground and the nodes are redrawn on each event, and what moves between them on each frame. Above them are the
+//! tools and the legend, which explains only what is visible now.
+//! The hint line is below all pictures (`app::caption`).
 
 use std::collections::BTreeSet;
 
 use quorumscope_core::few;
-use quorumscope_core::record::{Command, DropReason};
-use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::trace::face::{self, Subjects};
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
+use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
+use quorumscope_figure::draw::traffic::Instant;
+use quorumscope_figure::draw::{message, node};
+use quorumscope_figure::shape::ink::{BAD, MUTED};
+use quorumscope_figure::shape::{Shape, stroke};
+use quorumscope_lab::trace::face;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::glossary::explained;
+use super::canvas::{canvas, px, selects, sign};
+use super::glossary::{self, explained};
 use super::icons::{Icon, glyph};
-use super::message::{message, sample, tag};
-use super::nodes::{self, Emphasis, cross, px};
+use super::menu;
 use super::part::part;
 use crate::js;
 use crate::model::cursor::Recent;
@@ -24,8 +30,10 @@ use crate::model::selection::{Selection, Sheet, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};
-use crate::scene::layout::Layout;
-use crate::scene::motion::{self, Micros, Pace, fade};
+use crate::scene::glide::{Glide, Wanted};
+use crate::scene::glyph::cross;
+use crate::scene::layout::Space;
+use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Offers;
@@ -40,8 +48,12 @@ pub struct Props {
     pub recent: Shared<Recent>,
     /// The explanations of the selection. For an entry, they name the nodes that hold it.
     pub insight: Shared<Insight>,
-    /// The positions of all elements.
-    pub layout: Shared<Layout>,
+    /// The room for the cluster.
+    pub space: Space,
+    /// What the picture shows.
+    pub details: Details,
+    /// Whether the run's quorums are one vote too small.
+    pub weakened: bool,
     /// The cursor's time.
     pub time: Micros,
     /// How long a mark lingers.
@@ -60,35 +72,68 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
+/// Below this width the tools have no text.
+const WORDY: f64 = 720.0;
+
 /// The ring with everything on it.
 #[component]
 pub fn Stage(props: &Props) -> Html {
-    let lasso = use_state(Vec::<Point>::new);
-    let choosing = matches!(props.tool, Tool::Partition(_));
-    let (down, moved, up) = lasso_handlers(&lasso, choosing, &props.layout, &props.on);
-    let background = {
-        let on = props.on.clone();
-        Callback::from(move |_: MouseEvent| {
-            if !choosing {
-                on.emit(Action::Select(None))
-            }
-        })
+    let Props { view, space, details, weakened, selection, tool, offers, .. } = props;
+    let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Glide::default), use_force_update());
+    let wanted = Wanted { view: view.clone(), space: *space, details: *details, weakened: *weakened };
+    let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
+    let waiting = use_mut_ref(bool::default);
+    if glide.borrow().is_moving() && !waiting.replace(true) {
+        js::next_frame(move |_| {
+            waiting.replace(false);
+            redraw.force_update();
+        });
+    }
+    let on = if details.controls { props.on.clone() } else { Callback::noop() };
+    let choosing = matches!(tool, Tool::Partition(_));
+    let (down, moved, up) = lasso_handlers(&lasso, choosing, &cluster, &on);
+    let background = (!choosing).then(|| emits(&on, Action::Select(None)));
+    let rest = || RestProps {
+        view: view.clone(),
+        cluster: cluster.clone(),
+        selection: *selection,
+        tool: tool.clone(),
+        on: on.clone(),
     };
-    let size = props.layout.size;
+    let acted = match selection {
+        Some(Selection::Node(node))
+            if details.actions && details.controls && !choosing && cluster.layout.settled >= 1.0 =>
+        {
+            Some(*node)
+        }
+        Some(_) | None => None,
+    };
+    let size = space.size;
+    let class = classes!(
+        "ring",
+        "cluster",
+        choosing.then_some("choosing"),
+        (size.width < WORDY).then_some("flat"),
+        (!details.controls).then_some("inert")
+    );
     html! {
-        <div class={classes!("ring", choosing.then_some("choosing"), props.layout.is_low().then_some("flat"))}>
+        <div {class}>
             <svg viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
                 data-testid="ring" onpointerdown={down} onpointermove={moved} onpointerup={up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={background} />
-                { part(RestProps { view: props.view.clone(), layout: props.layout.clone(), selection: props.selection,
-                    tool: props.tool.clone(), on: props.on.clone() }, rest) }
-                { moving(props) }
+                { part(rest(), ground) }
+                { traffic(props, &cluster, &selects(&on)) }
+                { part(rest(), nodes) }
+                { canvas(&flashes(props, &cluster), &Callback::noop()) }
                 if !lasso.is_empty() {
                     <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
                 }
             </svg>
-            { part(LegendProps { view: props.view.clone(), losing: !props.recent.losses.is_empty(), ring: true }, legend) }
-            { tools(props) }
+            if let Some(node) = acted {
+                { part(menu::Props { view: view.clone(), cluster: cluster.clone(), node, offers: *offers, on: on.clone() }, menu::menu) }
+            }
+            if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), *details), ring_legend) } }
+            if details.controls { { tools(props) } }
         </div>
     }
 }
@@ -102,7 +147,7 @@ const DRAWING: &str = ".ring > svg";
 fn lasso_handlers(
     lasso: &UseStateHandle<Vec<Point>>,
     choosing: bool,
-    layout: &Shared<Layout>,
+    cluster: &Shared<Cluster>,
     on: &Callback<Action>,
 ) -> (Pointer, Pointer, Pointer) {
     let down = {
@@ -124,10 +169,10 @@ fn lasso_handlers(
         })
     };
     let up = {
-        let (lasso, layout, on) = (lasso.clone(), layout.clone(), on.clone());
+        let (lasso, cluster, on) = (lasso.clone(), cluster.clone(), on.clone());
         Callback::from(move |_: PointerEvent| {
             let held: BTreeSet<NodeId> =
-                few::set(layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node));
+                few::set(cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node));
             // A short drag is a click on a node, which chooses it by itself.
             if lasso.len() > 8 && !held.is_empty() {
                 on.emit(Action::Tool(Tool::Partition(held)));
@@ -141,150 +186,47 @@ fn lasso_handlers(
 #[derive(PartialEq)]
 struct RestProps {
     view: Shared<View>,
-    layout: Shared<Layout>,
+    cluster: Shared<Cluster>,
     selection: Option<Selection>,
     tool: Tool,
     on: Callback<Action>,
 }
 
-/// The layer that does not change between two events.
-fn rest(props: &RestProps) -> Html {
-    let RestProps { view, layout, selection, tool, on } = props;
-    let on_node = {
-        let (on, choosing) = (on.clone(), matches!(tool, Tool::Partition(_)));
-        Callback::from(move |node| {
-            on.emit(if choosing { Action::Choose(node) } else { Action::Select(Some(Selection::Node(node))) });
-        })
-    };
-    let on_lane = {
-        let on = on.clone();
-        Callback::from(move |(from, to)| on.emit(Action::Select(Some(Selection::Link(from, to)))))
-    };
-    let on_client = {
-        let on = on.clone();
-        Callback::from(move |client| on.emit(Action::Select(Some(Selection::Client(client)))))
-    };
-    let lanes = ring::lanes(view, layout);
-    let concerns = |from, to| match selection {
-        Some(Selection::Link(a, b)) => *a == from && *b == to,
-        Some(_) | None => false,
-    };
-    html! {
-        <g class="rest">
-            { for ring::hulls(view, layout).into_iter().enumerate().map(hull) }
-            { for lanes.iter().map(|lane| nodes::lane(lane, concerns(lane.from, lane.to), on_lane.clone())) }
-            { for layout.clients().map(|(id, place)| {
-                nodes::client(id, place, layout.client_radius, *selection == Some(Selection::Client(id)), on_client.clone())
-            }) }
-            { for ring::nodes(view, layout).iter().map(|shape| {
-                let emphasis = Emphasis {
-                    selected: selection.and_then(Selection::node) == Some(shape.id),
-                    chosen: matches!(tool, Tool::Partition(chosen) if chosen.contains(&shape.id)),
-                };
-                nodes::node(shape, layout, emphasis, on_node.clone())
-            }) }
-        </g>
-    }
+fn ground(props: &RestProps) -> Html {
+    canvas(&props.cluster.ground(&props.view, props.selection), &selects(&props.on))
 }
 
-/// The hull around one side of a partition. Sides differ in tint, line and fill: dots, stripes or none.
-fn hull((side, path): (usize, String)) -> Html {
-    let (class, fill) = match side % 3 {
-        0 => ("hull", "dots"),
-        1 => ("hull other", "stripes"),
-        _ => ("hull third", ""),
+fn nodes(RestProps { cluster, selection, tool, on, .. }: &RestProps) -> Html {
+    let (choosing, chosen) = match tool {
+        Tool::Partition(chosen) => (true, chosen.iter().copied().collect()),
+        Tool::Select => (false, Vec::new()),
     };
-    let inside = (!fill.is_empty()).then(|| format!("fill:url(#{fill})"));
-    html! {
-        <g {class}>
-            if side == 0 {
-                <defs>
-                    <pattern id="dots" width="12" height="12" patternUnits="userSpaceOnUse"><circle cx="6" cy="6" r="1.2" /></pattern>
-                    <pattern id="stripes" width="9" height="9" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M0 0V9" /></pattern>
-                </defs>
-            }
-            <path d={path.clone()} /><path class="inside" d={path} style={inside} />
-        </g>
-    }
+    let on = on.reform(move |selection| match selection {
+        Selection::Node(node) if choosing => Action::Choose(node),
+        other => Action::Select(Some(other)),
+    });
+    canvas(&cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number()) }), &on)
 }
 
-/// The layer that changes with every frame.
-fn moving(props: &Props) -> Html {
-    let Props { view, recent, layout, time, linger, pace, selection, on, .. } = props;
-    let timers = motion::timers(view, layout, *time);
-    let travelling = motion::messages(view, layout, *time, *pace);
-    let subjects = Subjects::at(view);
-    let losses = motion::losses(&recent.losses, layout, *time, *linger);
-    let decided = recent
-        .decided
-        .iter()
-        .rev()
-        .map(|(index, _, at)| (index, fade(*at, *time, *linger)))
-        .find(|(_, strength)| *strength > 0.0);
-    // Highlight the copies of the selected entry, or else those of the entry that has just been committed.
-    let lit = props.insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
-    let lit = lit.or_else(|| decided.map(|(index, strength)| (*index, &recent.support, strength)));
-    html! {
-        <g class="moving">
-            if let Some((index, support, strength)) = lit {
-                <g class="copies" style={format!("opacity:{strength:.2}")}>{ for support.by.iter().filter_map(|node| Some(copy(index, layout.node(*node)?, layout))) }</g>
-            }
-            { for timers.into_iter().map(|timer| {
-                let hue = view.nodes.get(&timer.node).map_or(0, |node| ring::hue(node.status.term));
-                let class = classes!("timer", (timer.left < 0.12).then_some("ending"));
-                html! { <path {class} key={timer.node.0} data-hue={hue.to_string()} d={timer.path} /> }
-            }) }
-            if let Some((index, strength)) = decided {
-                <g class="decided" style={format!("opacity:{strength:.2}")} transform={format!("translate({:.1} {:.1})", layout.center.x, layout.center.y)}>
-                    <circle r={px(30.0 + (1.0 - strength) * 16.0)} />
-                    <text class="tick" y="7">{ "✓" }</text>
-                    <text class="index" y="52">{ words::decided(*index) }</text>
-                    <text class="index" y="67" data-testid="support">{ &recent.support.words }</text>
-                </g>
-            }
-            { for travelling.iter().map(|moving| {
-                let (id, copy) = moving.key;
-                let selected = *selection == Some(Selection::Message(id, copy));
-                let click = emits(on, Action::Select(Some(Selection::Message(id, copy))));
-                let look = face::message(&moving.message.content);
-                let class = classes!("message", selected.then_some("selected"), moving.message.held.then_some("held"));
-                html! {
-                    <g {class} key={format!("{id}/{copy}")} onclick={click} data-testid="message">
-                        if selected { <path class="way" d={moving.lane.path()} /> }
-                        <circle class="reach" cx={px(moving.at.x)} cy={px(moving.at.y)} r="18" />
-                        { message(&look, moving.at) }{ tag(&subjects, &look, moving.at) }
-                    </g>
-                }
-            }) }
-            { for losses.iter().enumerate().map(|(index, loss)| html! {
-                <g class="loss" style={format!("opacity:{:.2}", loss.strength.sqrt())}>
-                    <path d={cross(loss.at, 7.5)} />
-                    if index + 1 == losses.len() { <text x={px(loss.at.x + 13.0)} y={px(loss.at.y + 4.0)}>{ lost(loss.reason) }</text> }
-                </g>
-            }) }
-        </g>
-    }
+/// What changes with every frame, below the nodes. Each kind has its own group, so that messages keep their elements.
+fn traffic(props: &Props, cluster: &Cluster, on: &Callback<Selection>) -> Html {
+    let Props { view, recent, time, linger, pace, selection, .. } = props;
+    let now = Instant { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
+    canvas(&[cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now)].map(Shape::group), on)
 }
 
-/// A copy of an entry, on the disk below its node.
-fn copy(index: LogIndex, Point { x, y }: Point, layout: &Layout) -> Html {
-    let text = index.0.to_string();
-    let half = 6.0 + 3.5 * text.len() as f64;
-    html! {
-        <g data-testid="copy" transform={format!("translate({x:.1} {:.1})", y + layout.radius + 20.0)}>
-            <rect x={px(-half)} y="-9" width={px(half * 2.0)} height="17" rx="4" /><text y="4">{ text }</text>
-        </g>
-    }
-}
-
-fn lost(reason: DropReason) -> &'static str {
-    match reason {
-        DropReason::Loss => words::LOST,
-        DropReason::Cut => words::LOST_CUT,
-        DropReason::ReceiverDown => words::LOST_DOWN,
-        DropReason::SenderCrashed => words::LOST_SENDER,
-        DropReason::Hand => words::LOST_HAND,
-    }
+/// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
+fn flashes(Props { recent, insight, time, linger, details, .. }: &Props, cluster: &Cluster) -> Vec<Shape> {
+    let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
+    let decided = fading.filter(|_| details.disks || details.roles).find(|(_, strength)| *strength > 0.0);
+    let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
+    let lit = lit.or_else(|| decided.map(|(index, strength)| (index, &recent.support, strength)));
+    let copies =
+        lit.filter(|_| details.disks).map(|(index, support, strength)| cluster.copies(index, support, strength));
+    let flash = |(index, strength)| {
+        cluster.commit([&words::decided(index), &recent.support.words], &recent.support.by, strength)
+    };
+    copies.into_iter().chain(decided.and_then(flash)).collect()
 }
 
 #[derive(PartialEq)]
@@ -297,26 +239,37 @@ pub(super) struct LegendProps {
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
+    legend_of(props, Details::default())
+}
+
+fn ring_legend((view, losing, details): &(Shared<View>, bool, Details)) -> Html {
+    legend_of(&LegendProps { view: view.clone(), losing: *losing, ring: true }, *details)
+}
+
+fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details) -> Html {
     /// The most terms in the legend. Further terms are identified by their numbers alone.
     const TERMS: usize = 4;
-    let terms = table::legend_terms(&props.view, TERMS);
-    let timers = props.ring && props.view.nodes.values().any(|node| node.status.timer.is_some());
+    let terms = table::legend_terms(view, if details.terms { TERMS } else { 0 });
+    let is_drawn = |kind: &face::MessageKind| match kind {
+        face::MessageKind::ClientRequest | face::MessageKind::ClientAnswer => details.clients,
+        other => details.heartbeats || !other.look().1.is_empty(),
+    };
+    let kinds = face::legend(view).into_iter().filter(is_drawn);
+    let mut signs: Vec<_> = kinds.map(|kind| (message::sample(kind, Point::default(), 1.0), kind.words())).collect();
+    if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
+        signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
+    }
+    if *ring && view.nodes.values().any(|node| face::threat(view, node).is_some()) {
+        signs.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
+    }
+    signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
+    signs.extend(losing.then(|| (Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST)));
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
             { for terms.iter().map(|term| html! {
-                <li key={format!("t{}", term.0)} class="term" data-hue={ring::hue(*term).to_string()}><i class="swatch"></i>{ words::term(&props.view, *term) }</li>
+                <li class="term" data-hue={ring::hue(*term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
             }) }
-            { for face::legend(&props.view).into_iter().map(|kind| html! {
-                <li>{ sample(kind) }{ kind.words() }</li>
-            }) }
-            if timers { <li key="timer"><svg class="legend-glyph" viewBox="-10 -10 20 20" aria-hidden="true"><path class="timer-sample" d="M0-7A7 7 0 1 1-6.060-3.500" /></svg>{ words::TIMER }</li> }
-            if props.ring && props.view.nodes.values().any(|node| face::threat(&props.view, node).is_some()) {
-                <li key="threat"><svg class="legend-glyph" viewBox="-10 -10 20 20" aria-hidden="true">{ nodes::meter(Point::new(-9.0, 0.0), 2) }</svg>{ words::THREAT }</li>
-            }
-            if !props.view.convicted.is_empty() {
-                <li key="convicted"><svg class="legend-glyph" viewBox="-15 -15 30 30" aria-hidden="true">{ nodes::seal() }</svg>{ words::CONVICTED }</li>
-            }
-            if props.losing { <li key="lost" class="bad"><svg class="legend-glyph" viewBox="-10 -10 20 20" aria-hidden="true"><path class="loss-sample" d={cross(Point::default(), 5.0)} /></svg>{ words::LOST }</li> }
+            { for signs.into_iter().map(|(shape, words)| html! { <li>{ sign(&[shape]) }{ words }</li> }) }
         </ul>
     }
 }

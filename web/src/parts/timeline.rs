@@ -7,8 +7,8 @@ use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand};
 use yew::prelude::*;
 
+use super::canvas::px;
 use super::icons::{Icon, glyph};
-use super::nodes::px;
 use super::part::part;
 use crate::js;
 use crate::model::Action;

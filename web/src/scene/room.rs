@@ -3,7 +3,9 @@
 //! A phone, a browser's zoom and lecture mode all leave little room, and are handled alike. The style sheet uses the
 //! class names from here and no widths. Lecture mode lays out a small window and enlarges it to fill the real one.
 
-use super::layout::Size;
+use quorumscope_figure::draw::cluster::Details;
+
+use super::layout::{Size, Space};
 
 /// The window size that lecture mode draws for. Projected on a wall, everything in it is readable from afar.
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
@@ -24,6 +26,7 @@ pub struct Room {
     size: Size,
     /// How much the page is enlarged.
     pub scale: f64,
+    lecture: bool,
 }
 
 impl Room {
@@ -32,7 +35,7 @@ impl Room {
     pub fn new(window: Size, lecture: bool) -> Self {
         let fills = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
         let scale = if lecture { fills } else { 1.0 };
-        Self { size: Size { width: window.width / scale, height: window.height / scale }, scale }
+        Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
     }
 
     /// Whether the lesson is a sheet that is opened and closed.
@@ -57,6 +60,24 @@ impl Room {
     #[must_use]
     pub fn has_two(self) -> bool {
         self.size.height > SHORT
+    }
+
+    /// The room for the cluster in a picture of this size. Legend and tools have a row at its top. On a phone that row
+    /// is above the picture, and a lecture has no tools.
+    #[must_use]
+    pub fn space(self, size: Size, details: Details) -> Space {
+        let head = match (details.controls && !self.lecture, details.legend) {
+            _ if self.is_phone() => 0.0,
+            (true, _) => 40.0,
+            (false, true) => 24.0,
+            (false, false) => 0.0,
+        };
+        let letters = match (self.is_phone(), self.lecture) {
+            (true, _) => 11.5,
+            (false, true) => 14.0,
+            (false, false) => 13.0,
+        };
+        Space { size, reserved: (head, 0.0), letters }
     }
 
     /// The class names for the style sheet.

@@ -16,21 +16,19 @@ pub mod stage {
     pub const THREAT: &str = "threat level";
     /// A seal.
     pub const CONVICTED: &str = "convicted";
-    /// Lost at random.
+    /// A cross.
     pub const LOST: &str = "lost";
-    /// Lost at a cut link.
-    pub const LOST_CUT: &str = "link is cut";
-    /// Lost because the receiver was down.
-    pub const LOST_DOWN: &str = "receiver is down";
-    /// Never left.
-    pub const LOST_SENDER: &str = "sender crashed first";
-    /// Lost by hand.
-    pub const LOST_HAND: &str = "dropped by hand";
 
     /// A term's or view's name.
     #[must_use]
     pub fn term(view: &View, term: Term) -> String {
         face::term(view.runs(), view.epoch_of(term), term)
+    }
+
+    /// The menu at a node.
+    #[must_use]
+    pub fn actions(node: NodeId) -> String {
+        format!("Actions of {node}")
     }
 
     /// An entry was decided.

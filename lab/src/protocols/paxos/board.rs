@@ -32,6 +32,29 @@ pub(super) fn board(view: &View, most: usize) -> Board {
     Board::Table(Table { key: KEY, columns, rows: view.nodes.iter().map(row).collect() })
 }
 
+/// An acceptor's promise, and its vote in the newest instance. A chosen value replaces the vote.
+pub(super) fn notes(node: &NodeView) -> Vec<String> {
+    let state = hard(node.hard.as_ref());
+    let promise = match state.map(|state| state.promised).filter(|ballot| ballot.round.0 > 0) {
+        Some(ballot) => text!("promised {ballot}", ballot),
+        None => "no promise".into(),
+    };
+    let votes = state.map_or(&[][..], |state| &state.accepted);
+    let vote = votes.iter().filter(|vote| vote.value.index > node.last_index()).max_by_key(|vote| vote.value.index);
+    let entry = vote.map(|vote| &vote.value).or(node.log.last());
+    let instance = entry.map_or(node.last_index(), |entry| entry.index);
+    let (value, ballot) = (entry.map(|entry| face::entry(entry).label), vote.map(|vote| vote.ballot));
+    let template = match (instance.0, &value, ballot) {
+        (0, ..) => "accepted nothing",
+        (_, None, _) => "learned up to {instance}",
+        (1, _, Some(_)) => "accepted {value} @{ballot}",
+        (_, _, Some(_)) => "{instance}: accepted {value} @{ballot}",
+        (1, _, None) => "learned {value}",
+        (_, _, None) => "{instance}: learned {value}",
+    };
+    vec![promise, text!(template, instance = instance.0, value, ballot)]
+}
+
 fn hard(any: Option<&AnyHard>) -> Option<&HardState> {
     if let AnyHard::Paxos(hard) = any? { Some(hard) } else { None }
 }

@@ -18,6 +18,8 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         Role::Candidate => "proposer",
         Role::PreCandidate | Role::Leader | Role::Learner | Role::Observer | Role::Edge => role.name(),
     },
+    uncrowned,
+    notes: board::notes,
     campaigned: "started a ballot",
     kinds: messages::KINDS,
     hard_state: "its promise and votes",
@@ -35,6 +37,15 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     why_committed: |_, _, _, _, out| _ = out.says(PRESENTATION.decided).because(CHOSEN),
     ..Presentation::BASE
 };
+
+/// A heartbeat that is this far away, in microseconds, keeps no other node from proposing.
+const NO_HEARTBEAT: u64 = 60_000_000;
+
+/// Heartbeats make a proposer the distinguished one (§2.4). Without them, this is the Paxos of §2.2, which has no leader.
+fn uncrowned(node: &NodeView) -> Option<&'static str> {
+    let timer = node.status.timer?;
+    (timer.deadline.0.saturating_sub(timer.armed.0) >= NO_HEARTBEAT).then_some("proposer")
+}
 
 /// The status of a running node.
 pub(super) fn replica(node: &NodeView) -> Option<&Replica> {

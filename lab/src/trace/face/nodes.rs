@@ -47,7 +47,7 @@ impl RoleFace {
         Self { ring: Ring::Small, words: "new disk, no vote", ..self }
     }
 
-    /// The look of a leader that does not know yet that its view is over.
+    /// The look of a leader without followers, such as one whose view is over.
     pub(crate) fn left_behind(self, words: &'static str) -> Self {
         Self { ring: Ring::Plain, words, ..self }
     }

@@ -1,166 +1,245 @@
-//! How is the cluster drawn? Partitions and links lie below the nodes, timers and messages above them.
+//! How is the cluster drawn?
+//!
+//! From the ground up: the sides of a partition and the links, then timers and messages, then clients and nodes with
+//! their words. So nothing that travels covers a name. A [`Cluster`] holds what stays between two events.
 
-use core::f64::consts::TAU;
-
-use quorumscope_core::record::Endpoint;
-use quorumscope_lab::trace::face::{self, MessageFace, Shape, Subjects};
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_lab::trace::why::committed::Support;
 use quorumscope_lab::view::View;
 
-use super::pen::{Layer, Motion, Pen, fill, font, stroke, tint};
-use super::theme::{BACKGROUND, BAD, INK, Ink, LINE, MUTED, SIDES, SURFACE};
-use super::{Look, Moment, node};
-use crate::scene::geometry::{Point, hull};
-use crate::scene::layout::{Anchor, Layout, RING_LIMIT, Size};
-use crate::scene::ring::{self, LaneState};
-use crate::scene::{glyph, motion, table};
+use super::{labels, node};
+use crate::scene::floor::{Floor, Wish};
+use crate::scene::geometry::Point;
+use crate::scene::glyph;
+use crate::scene::layout::{CLIENT, Cast, Layout, RIM, RING_LIMIT, Side};
+use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
+use crate::scene::sides::{self, Verdict};
+use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
+use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// The height of the legend below the nodes, in pixels.
-const LEGEND: f64 = 22.0;
-
-/// More messages than these would only cover each other.
-const MAX_MESSAGES: usize = 200;
-
-pub(super) fn layout(view: &View, size: Size) -> Layout {
-    let nodes: Vec<_> = view.nodes.keys().copied().collect();
-    let clients: Vec<_> = view.clients.keys().copied().collect();
-    Layout::compact(Size { height: size.height - LEGEND, ..size }, &nodes, &clients)
+/// The parts of the picture that a lesson can leave out or add. The default is the laboratory's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Details {
+    /// The term of each node, as a number and a hue.
+    pub terms: bool,
+    /// Crowns, votes and the names of roles. A node that is down always shows it.
+    pub roles: bool,
+    /// The timers.
+    pub timers: bool,
+    /// The disks.
+    pub disks: bool,
+    /// The clients and their messages.
+    pub clients: bool,
+    /// Heartbeats and their replies.
+    pub heartbeats: bool,
+    /// The values in the state machine of each node.
+    pub values: bool,
+    /// The whole way of each message, which gives its direction in a still picture.
+    pub arrows: bool,
+    /// The legend.
+    pub legend: bool,
+    /// The menu at the selected node.
+    pub actions: bool,
+    /// Tools, clicks and tab stops.
+    pub controls: bool,
 }
 
-pub(super) fn draw(pen: &mut Pen, moment: &Moment<'_>, size: Size, look: &Look) {
-    let layout = layout(moment.view, size);
-    network(pen, moment.view, &layout);
-    for (id, at) in layout.clients() {
-        let half = layout.client_radius;
-        pen.rect(at.moved(-half, -half), (half * 2.0, half * 2.0), 5.0, fill(SURFACE).stroke(LINE, 1.3));
-        pen.text(at.moved(0.0, 4.0), &id.to_string(), font(MUTED, 11.5).bold());
+impl Default for Details {
+    fn default() -> Self {
+        Self {
+            terms: true,
+            roles: true,
+            timers: true,
+            disks: true,
+            clients: true,
+            heartbeats: true,
+            values: false,
+            arrows: false,
+            legend: true,
+            actions: true,
+            controls: true,
+        }
     }
-    pen.rest(Layer::Nodes);
-    for shape in ring::nodes(moment.view, &layout) {
-        node::draw(pen, &shape, &layout, look.selected == Some(shape.id));
-    }
-    timers(pen, moment, &layout);
-    messages(pen, moment, &layout, look);
-    legend(pen, moment.view, size);
-    pen.text(Point::new(size.width - 10.0, 18.0), &moment.clock(), font(MUTED, 11.0).anchor(Anchor::End));
-    pen.rest(Layer::Nodes);
 }
 
-fn network(pen: &mut Pen, view: &View, layout: &Layout) {
-    let groups = ring::groups(view);
-    let sides = [(SIDES[0], 2.0), (SIDES[1], 10.0), (MUTED, 24.0)];
-    for (group, (ink, dash)) in groups.iter().zip(sides.into_iter().cycle()).filter(|_| groups.len() > 1) {
-        let places: Vec<_> = group.iter().filter_map(|node| layout.node(*node)).collect();
-        let outline = hull(&places, layout.radius + 10.0).unwrap_or_default();
-        pen.path(&outline, tint(ink, 0.09).stroke(ink, 1.2).dashed(dash, 5.0));
+impl Details {
+    /// Who is on the stage in a view.
+    #[must_use]
+    pub fn cast(self, view: &View) -> Cast {
+        let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
+        Cast {
+            groups: sides::groups(view, &view.cut),
+            clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
+            lines: 1 + notes + usize::from(self.values),
+        }
     }
-    // The links of a larger cluster would fill the ring.
-    let links = if view.nodes.len() <= RING_LIMIT { ring::lanes(view, layout) } else { Vec::new() };
-    for ring::LaneShape { lane, state, .. } in links {
-        match state {
-            LaneState::Open => pen.path(&lane.path(), stroke(LINE, 0.7)),
-            LaneState::Idle => pen.path(&lane.path(), stroke(LINE, 0.7).dashed(2.0, 6.0)),
-            LaneState::Apart => {}
-            LaneState::Cut | LaneState::CutOneWay => {
-                pen.path(&lane.path_until(0.46), stroke(BAD, 1.0).dashed(3.0, 4.0));
-                let (at, heading) = (lane.at(0.47), lane.heading(0.47));
-                pen.open(crate::shape::Shape::turned(at, heading, Vec::new()));
-                pen.path(glyph::BLADE, stroke(BAD, 1.6));
-                pen.close();
+}
+
+/// What the reader points at.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pointed {
+    /// The selection.
+    pub selection: Option<Selection>,
+    /// The nodes that are chosen for one side of a partition.
+    pub chosen: Vec<NodeId>,
+    /// The glossary's entry for the term in a node, and the id of its definition.
+    pub term: Option<(String, String)>,
+}
+
+/// The cluster between two events, with a place for everything.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    /// The positions of nodes and clients.
+    pub layout: Layout,
+    /// What it shows.
+    pub details: Details,
+    pub(super) floor: Floor,
+    nodes: Vec<(NodeShape, Vec<Shape>)>,
+    verdicts: Vec<Verdict>,
+}
+
+impl Cluster {
+    /// Finds room for the words of a view. `weakened` says that its quorums are one vote too small.
+    #[must_use]
+    pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
+        let (shapes, mut floor) = (ring::nodes(view, &layout), Floor::default());
+        for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
+            floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
+        }
+        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(CLIENT)));
+        let caption =
+            |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
+        floor.boxes.extend(layout.sides.iter().map(caption));
+        let worded = |shape: NodeShape| {
+            let words = labels::of_node(view, &shape, &layout, details, &mut floor);
+            (shape, words)
+        };
+        let nodes = shapes.into_iter().map(worded).collect();
+        let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
+        Self { layout, details, floor, nodes, verdicts }
+    }
+
+    /// The sides of a partition and the links.
+    #[must_use]
+    pub fn ground(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
+        let Layout { sides, settled, .. } = &self.layout;
+        let side = |(index, (side, verdict)): (usize, (&Side, &Verdict))| {
+            let (Bounds { from, to }, ink) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
+            // A side that can decide has a solid outline.
+            let paint = tint(ink, 0.07).stroke(ink, 1.4);
+            let paint = if verdict.enough { paint } else { paint.dashed(5.0, 6.0) };
+            Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
+        };
+        let sides = Shape::group(sides.iter().zip(&self.verdicts).enumerate().map(side).collect());
+        // The links of a larger cluster would fill the picture. The gap between two sides stands for those across it.
+        let is_drawn = |link: &LaneShape| match link.state {
+            LaneState::Open | LaneState::Idle => view.nodes.len() <= RING_LIMIT,
+            LaneState::Cut | LaneState::CutOneWay => true,
+            LaneState::Apart => false,
+        };
+        let links = ring::lanes(view, &self.layout).into_iter().filter(is_drawn);
+        let links = links.map(|shape| link(&shape, selection == Some(Selection::Link(shape.from, shape.to))));
+        let sides = sides.moving(Motion::Opacity(settled * settled));
+        vec![sides.on(Layer::Ground), Shape::group(links.collect()).on(Layer::Ground)]
+    }
+
+    /// The clients, the nodes, and the captions of the sides.
+    #[must_use]
+    pub fn nodes(&self, pointed: &Pointed) -> Vec<Shape> {
+        let (layout, mut shapes) = (&self.layout, Vec::new());
+        for (id, at) in layout.clients() {
+            let (selection, name) = (Selection::Client(id), id.to_string());
+            let selected = pointed.selection == Some(selection);
+            let paint = fill(SURFACE).stroke(if selected { ACCENT } else { LINE }, 1.3);
+            let plate = Shape::rect(at.moved(-CLIENT, -CLIENT), (CLIENT * 2.0, CLIENT * 2.0), 5.0, paint);
+            let text = Shape::text(at.moved(0.0, 4.5), &name, font(SOFT, layout.space.letters).bold()).label();
+            let mut client = Shape::group(vec![plate, text]).class("client").test(format!("client-{id}"));
+            if self.details.controls {
+                client = client.button(selection, format!("client {id}"), selected).selects(selection);
             }
+            shapes.push(client.key(name));
         }
+        shapes.extend(self.nodes.iter().map(|(shape, words)| node::node(shape, words, layout, self.details, pointed)));
+        let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0);
+        let captions = sides.map(|(side, verdict)| labels::of_side(side, verdict, layout.space.letters));
+        shapes.push(Shape::group(captions.collect()).key("sides"));
+        shapes
     }
-    pen.rest(Layer::Ground);
-}
 
-/// Each timer is a circle with one long dash, so that a single number shortens it.
-fn timers(pen: &mut Pen, moment: &Moment<'_>, layout: &Layout) {
-    let radius = layout.radius + 5.5;
-    let length = TAU * radius;
-    for timer in motion::timers(moment.view, layout, moment.time) {
-        let (Some(at), Some(node)) = (layout.node(timer.node), moment.view.nodes.get(&timer.node)) else { continue };
-        pen.open(crate::shape::Shape::turned(at, -90.0, Vec::new()));
-        pen.circle(Point::default(), radius, stroke(Ink::of(node.status.term), 2.4).dashed(length, length));
-        pen.close();
-        pen.sprite(Layer::Moving, (0, 0), Motion::DashOffset(length * (1.0 - timer.left)));
+    /// The copies of an entry, on the disks that hold them.
+    #[must_use]
+    pub fn copies(&self, index: LogIndex, support: &Support, strength: f64) -> Shape {
+        let ((offset, scale), text) = (node::disk_place(self.layout.radius), index.0.to_string());
+        let half = 6.0 + 3.5 * text.len() as f64;
+        let copy = |at: Point| {
+            let plate =
+                Shape::rect(Point::new(-half, -9.0), (half * 2.0, 18.0), 4.0, fill(GOOD).stroke(BACKGROUND, 2.0));
+            let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.0).bold().mono());
+            Shape::placed(at.moved(offset.x, offset.y), scale.max(0.7), vec![plate, number]).test("copy")
+        };
+        let copies = support.by.iter().filter_map(|node| self.layout.node(*node)).map(copy);
+        Shape::group(copies.collect()).class("copies").moving(Motion::Opacity(strength))
     }
-}
 
-fn messages(pen: &mut Pen, moment: &Moment<'_>, layout: &Layout, look: &Look) {
-    let subjects = Subjects::at(moment.view);
-    for moving in motion::messages(moment.view, layout, moment.time, look.pace).iter().take(MAX_MESSAGES) {
-        let face = face::message(&moving.message.content);
-        let ink = face.term.map_or(MUTED, Ink::of);
-        let key = (moving.key.0.sequence, moving.key.1);
-        // The arrow gives the direction in a still picture.
-        let between_nodes = matches!((moving.message.from, moving.message.to), (Endpoint::Node(_), Endpoint::Node(_)));
-        let way = stroke(ink, 1.0);
-        pen.path(&moving.lane.path(), if between_nodes { way } else { way.dashed(2.0, 4.0) });
-        pen.path(&glyph::tip(moving.lane.bend, moving.lane.to), fill(ink));
-        pen.sprite(Layer::Ground, key, Motion::Opacity(if moment.view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 }));
-
-        message(pen, &face, Point::default(), (layout.radius / 26.0).min(0.85));
-        if moving.message.held {
-            pen.circle(Point::default(), 15.0, stroke(MUTED, 1.4).dashed(2.0, 4.0));
+    /// The flash of a commit, among the nodes that made it. `None` if its words have no room.
+    #[must_use]
+    pub fn commit(&self, [what, how]: [&str; 2], by: &[NodeId], strength: f64) -> Option<Shape> {
+        let Layout { area, space, .. } = self.layout;
+        let middle = by.first().map_or(area.center(), |node| self.layout.home(*node).1);
+        let plain = font(GOOD, space.letters * 0.95).bold().halo();
+        let (width, height) = (plain.width(what).max(plain.width(how)), plain.size * 2.5);
+        let with_tick = Bounds::new(middle.moved(-width / 2.0, -24.0 - height / 2.0), width, height + 48.0);
+        let has_tick = self.floor.is_free(with_tick, area);
+        let bounds = if has_tick { with_tick } else { self.floor.near(middle, (width, height), area)? };
+        let last = Point::new(bounds.center().x, bounds.to.y - plain.size * 0.3);
+        let mut shapes = vec![
+            Shape::text(last.moved(0.0, -plain.size * 1.25), what, plain).class("index").label(),
+            Shape::text(last, how, plain).class("index").test("support").label(),
+        ];
+        if has_tick {
+            let at = Point::new(last.x, bounds.from.y + 22.0);
+            shapes.push(Shape::circle(at, 22.0 - 5.0 * strength, tint(GOOD, 0.1).stroke(GOOD, 1.6)));
+            shapes.push(Shape::path(format!("M{at}m-7 0l5 6 9-12"), stroke(GOOD, 2.6)));
         }
-        let tag = subjects.tag(&face).unwrap_or_default();
-        pen.text(Point::new(10.0, 14.0), &tag, font(INK, 10.0).anchor(Anchor::Start));
-        pen.sprite(Layer::Moving, key, Motion::At(moving.at));
+        Some(Shape::group(shapes).class("decided").moving(Motion::Opacity(strength)))
     }
-    for loss in motion::losses(&moment.losses, layout, moment.time, moment.linger) {
-        pen.path(&glyph::cross(loss.at, 5.0), stroke(BAD, 2.2));
-        pen.sprite(Layer::Moving, (0, 0), Motion::Opacity(loss.strength.sqrt()));
+
+    /// A place beside a node for the first of these boxes that covers no node and no words, with its index. Failing
+    /// that, the last box may cover words, but no node.
+    #[must_use]
+    pub fn menu(&self, node: NodeId, sizes: &[(f64, f64)]) -> Option<(usize, Bounds)> {
+        let Layout { area, space, radius, .. } = self.layout;
+        let (at, (_, middle)) = (self.layout.goal(node)?, self.layout.home(node));
+        let within = Bounds { from: Point::new(2.0, area.from.y), to: Point::new(space.size.width - 2.0, area.to.y) };
+        let wish = |gap, inward| Wish { at, reach: radius + RIM + gap, middle, within, inward };
+        let near = [wish(3.0, false), wish(space.letters * 1.3 + 6.0, false), wish(3.0, true)];
+        let free = near.iter().find_map(|wish| {
+            sizes.iter().enumerate().find_map(|(index, size)| Some((index, self.floor.beside(*wish, *size)?)))
+        });
+        free.or_else(|| {
+            let boxes = self.floor.boxes[..self.layout.clients().count()].to_vec();
+            let discs = self.layout.nodes().map(|(_, at)| (at, radius + 2.0)).collect();
+            let (floor, size) = (Floor { discs, boxes }, *sizes.last()?);
+            Some((sizes.len() - 1, floor.beside(wish(-6.0, true), size).or_else(|| floor.near(at, size, within))?))
+        })
     }
 }
 
-/// A message in the colour of its term.
-pub(super) fn message(pen: &mut Pen, face: &MessageFace, at: Point, scale: f64) {
-    let letter = face.sign.map_or(face.letter, |sign| sign.text());
-    symbol(pen, (face.shape, letter, face.filled), face.term.map_or(MUTED, Ink::of), at, scale);
-}
-
-fn symbol(pen: &mut Pen, (shape, letter, filled): (Shape, &str, bool), ink: Ink, at: Point, scale: f64) {
-    let (ground, text) = if filled { (ink, BACKGROUND) } else { (BACKGROUND, ink) };
-    let paint = fill(ground).stroke(ink, 1.9);
-    pen.open_at(at, scale);
-    match shape {
-        Shape::Square => pen.rect(Point::new(-10.5, -10.5), (21.0, 21.0), 4.0, paint),
-        Shape::Pill => pen.rect(Point::new(-13.0, -8.5), (26.0, 17.0), 8.5, paint),
-        Shape::Dot => pen.circle(Point::default(), 4.2, paint),
-        Shape::Diamond => pen.path(glyph::DIAMOND, paint),
-        Shape::Triangle => pen.path(glyph::TRIANGLE, paint),
-        Shape::Block => pen.path(glyph::BLOCK, paint),
-    }
-    pen.text(Point::new(0.0, if shape == Shape::Triangle { 7.0 } else { 4.5 }), letter, font(text, 13.0).bold());
-    pen.close();
-}
-
-/// Names a violation if there is one. Otherwise it names the newest terms and the messages in flight, as many as fit.
-fn legend(pen: &mut Pen, view: &View, size: Size) {
-    let mut at = Point::new(10.0, size.height - 9.0);
-    if let Some(violation) = view.violations.first() {
-        let font = font(BAD, 12.0).bold().anchor(Anchor::Start);
-        pen.text(at, &font.fit(&format!("Violated: {}", violation.property), size.width - 20.0), font);
-        return pen.rest(Layer::Nodes);
-    }
-    let plain = font(MUTED, 11.0).anchor(Anchor::Start);
-    let mut place = |words: &str| {
-        let here = at;
-        at.x += plain.width(words) + 31.0;
-        (at.x <= size.width + 8.0).then_some(here)
+/// One direction of a link. A wide stroke without paint takes the clicks.
+fn link(LaneShape { from, to, lane, state }: &LaneShape, selected: bool) -> Shape {
+    let (paint, blade) = match state {
+        LaneState::Open => (stroke(LINE, 1.0).opacity(0.55), None),
+        LaneState::Idle => (stroke(LINE, 1.0).opacity(0.55).dashed(1.0, 7.0), None),
+        LaneState::Cut | LaneState::Apart => (stroke(FAINT, 1.0).dashed(2.0, 5.0), Some("M0-6v12")),
+        LaneState::CutOneWay => (stroke(BAD, 1.1).dashed(2.0, 5.0), Some(glyph::BLADE)),
     };
-    for term in table::legend_terms(view, (size.width / 200.0) as usize) {
-        let words = face::term(view.runs(), view.epoch_of(term), term);
-        let Some(at) = place(&words) else { break };
-        pen.rect(at.moved(2.0, -8.5), (9.0, 9.0), 3.0, fill(Ink::of(term)));
-        pen.text(at.moved(16.0, 0.0), &words, plain);
-    }
-    pen.rest(Layer::Nodes);
-    for kind in face::legend(view) {
-        let Some(at) = place(kind.words()) else { break };
-        let (shape, letter, filled) = kind.look();
-        let letter = if kind.is_answer() && !letter.is_empty() { "±" } else { letter };
-        symbol(pen, (shape, letter, filled), MUTED, at.moved(6.0, -4.0), 0.58);
-        pen.text(at.moved(18.0, 0.0), kind.words(), plain);
-        pen.rest(Layer::Nodes);
-    }
+    let paint = if selected { paint.stroke(ACCENT, 2.0).opacity(1.0) } else { paint };
+    let whole = lane.path();
+    let line = Shape::path(if blade.is_some() { lane.path_until(0.46) } else { whole.clone() }, paint);
+    let mut shapes = vec![Shape::path(whole, Paint::default()).class("reach"), line.class("line")];
+    shapes.extend(blade.map(|blade| {
+        Shape::turned(lane.at(0.47), lane.heading(0.47), vec![Shape::path(blade, stroke(BAD, 1.8))]).class("blade")
+    }));
+    let link = Shape::group(shapes).class("lane").class_if(blade.is_some(), "cut").class_if(selected, "selected");
+    link.key(format!("{from}-{to}")).selects(Selection::Link(*from, *to))
 }

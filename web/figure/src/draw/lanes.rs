@@ -7,7 +7,7 @@ use quorumscope_lab::view::Liveness;
 
 use super::pen::{Layer, Motion, Pen, fill, font, stroke, tint};
 use super::theme::{ACCENT, BACKGROUND, BAD, GOOD, INK, Ink, LINE, MUTED, SURFACE};
-use super::{Moment, cluster};
+use super::{Moment, message};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::{Frame, Line};
 use crate::scene::layout::{Anchor, Size};
@@ -33,7 +33,7 @@ pub(super) fn draw(pen: &mut Pen, moment: &Moment<'_>, size: Size, cursor: bool)
         let mut taken: Vec<Point> = Vec::new();
         for (at, face) in symbols {
             if taken.iter().all(|other| other.distance(at) > 16.0) {
-                cluster::message(pen, face, at, 0.58);
+                pen.add(message::symbol(face, message::ink(face), at, 0.58));
                 taken.push(at);
             }
         }

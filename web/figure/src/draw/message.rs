@@ -5,7 +5,7 @@ use quorumscope_lab::trace::face::{self, MessageFace, MessageKind};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::shape::ink::{BACKGROUND, INK, MUTED, SOFT};
-use crate::shape::{Ink, Shape, fill, font};
+use crate::shape::{Ink, Shape, fill, font, stroke};
 
 /// How far a message reaches from its centre, in pixels at full scale.
 pub const REACH: f64 = 13.5;
@@ -20,7 +20,12 @@ pub fn ink(face: &MessageFace) -> Ink {
 #[must_use]
 pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
     let letter = face.sign.map_or(face.letter, |sign| sign.text());
-    Shape::placed(at, scale, outline((face.shape, letter, face.filled), ink)).class("glyph")
+    let shapes = if face.kind == MessageKind::Snapshot {
+        chunk(letter)
+    } else {
+        outline((face.shape, letter, face.filled), ink)
+    };
+    Shape::placed(at, scale, shapes).class("glyph")
 }
 
 /// The subject of a vote, beside a symbol at the origin.
@@ -34,7 +39,21 @@ pub fn tag(subject: impl Into<String>) -> Shape {
 pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
     let (shape, letter, filled) = kind.look();
     let letter = if kind.is_answer() && !letter.is_empty() { "±" } else { letter };
-    Shape::placed(at, scale, outline((shape, letter, filled), MUTED))
+    Shape::placed(
+        at,
+        scale,
+        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), MUTED) },
+    )
+}
+
+/// A slice of the hatched block into which a log folds.
+fn chunk(letter: &str) -> Vec<Shape> {
+    let hatching = "M-14-3l7-7M-14 4l14-14M-13 10l20-20M-6 10l20-20M1 10l13-13M8 10l6-6";
+    vec![
+        Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 2.0, fill(BACKGROUND).stroke(MUTED, 1.7)),
+        Shape::path(hatching, stroke(MUTED, 1.4).opacity(0.45)),
+        Shape::text(Point::new(0.0, 4.2), letter, font(INK, 12.0).bold().halo()),
+    ]
 }
 
 fn outline((shape, letter, filled): (face::Shape, &str, bool), ink: Ink) -> Vec<Shape> {

@@ -4,15 +4,18 @@
 //! no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
 //! number of them can share a page.
 
-mod cluster;
+pub mod cluster;
 mod film;
+mod labels;
 mod lanes;
 mod logs;
 pub mod message;
-mod node;
+pub mod node;
 mod pen;
+mod ring;
 mod svg;
 mod theme;
+pub mod traffic;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::unknown;
@@ -21,6 +24,7 @@ use quorumscope_lab::view::View;
 
 pub(crate) use film::{FRAME_MS, Film};
 use pen::{Layer, Pen, stroke};
+pub(crate) use ring::Outlook;
 use svg::{LAYERS, Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
@@ -28,7 +32,6 @@ use crate::Error;
 use crate::scene::geometry::{Fixed, Point};
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
-use crate::scene::ring;
 
 /// A part of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +65,8 @@ pub struct Look {
     pub selected: Option<NodeId>,
     /// How messages move.
     pub pace: Pace,
+    /// Whether this is one frame of many. The sides of a partition then glide; in a still picture they rest.
+    pub playing: bool,
     /// The time that the lanes cover. Without it they follow the moment drawn, and mark it with a cursor.
     pub window: Option<(Time, Time)>,
 }
@@ -75,6 +80,7 @@ impl Default for Look {
             theme: Theme::Auto,
             selected: None,
             pace: Pace::Smooth,
+            playing: false,
             window: None,
         }
     }
@@ -137,7 +143,7 @@ impl Look {
     /// The positions of a view's nodes; `None` without the cluster panel.
     #[must_use]
     pub fn layout(&self, view: &View) -> Option<Layout> {
-        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| cluster::layout(view, size))
+        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size))
     }
 }
 
@@ -148,6 +154,7 @@ pub(crate) struct Moment<'a> {
     /// Messages lost within `linger` before.
     pub losses: Vec<Loss>,
     pub linger: Micros,
+    pub outlook: Outlook,
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
@@ -163,7 +170,7 @@ impl Moment<'_> {
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in ring::nodes(self.view, &cluster::layout(self.view, look.size())) {
+        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, look.size())) {
             label.extend([". ", &node.label()]);
         }
         document(look, &label, &body)
@@ -183,7 +190,7 @@ impl Moment<'_> {
                 pen.rest(Layer::Ground);
             }
             match panel {
-                Panel::Cluster => cluster::draw(&mut pen, self, size, look),
+                Panel::Cluster => pen.shapes(ring::shapes(self, size, look)),
                 Panel::Logs => logs::draw(&mut pen, self.view, size),
                 Panel::Lanes => lanes::draw(&mut pen, self, size, look.window.is_none()),
             }

@@ -3,9 +3,7 @@
 //! Plain arithmetic on screen pixels. Floats are fine here, because nothing that is drawn decides anything. Read
 //! `layout` next.
 
-use core::f64::consts::{FRAC_PI_2, TAU};
 use core::fmt;
-use quorumscope_core::few;
 
 // The browser has these functions, so the page does not download them.
 #[cfg(target_family = "wasm")]
@@ -137,64 +135,6 @@ fn share(part: f64, whole: f64) -> f64 {
     if whole > 0.0 { (part / whole).min(0.5) } else { 0.0 }
 }
 
-/// An arc of a circle that starts at twelve o'clock and runs clockwise over a
-/// share of the circle, as an SVG path.
-#[must_use]
-pub fn arc(center: Point, radius: f64, fraction: f64) -> String {
-    let fraction = fraction.clamp(0.0, 0.9999);
-    let start = center.polar(-FRAC_PI_2, radius);
-    let end = center.polar(-FRAC_PI_2 + TAU * fraction, radius);
-    let large = i32::from(fraction > 0.5);
-    // With one decimal the ends of a nearly full circle would meet, and nothing would be drawn.
-    let [x0, y0, x1, y1] = [start.x, start.y, end.x, end.y].map(|value| Fixed(value, 2));
-    format!("M{x0} {y0}A{} 0 {large} 1 {x1} {y1}", Point::new(radius, radius))
-}
-
-/// A smooth outline around circles of one radius, as an SVG path: the hull of a group. `None` if there are no circles.
-#[must_use]
-pub fn hull(centers: &[Point], radius: f64) -> Option<String> {
-    /// Corners of the polygon that approximates a circle: enough to look round.
-    const CORNERS: u32 = 24;
-    let mut rim: Vec<Point> = Vec::with_capacity(centers.len() * CORNERS as usize);
-    for center in centers {
-        rim.extend((0..CORNERS).map(|corner| center.polar(TAU * f64::from(corner) / f64::from(CORNERS), radius)));
-    }
-    let outline = convex(rim);
-    let first = outline.first()?;
-    let mut path = format!("M{first}");
-    for point in &outline[1..] {
-        path.push_str(&format!("L{point}"));
-    }
-    path.push('Z');
-    Some(path)
-}
-
-/// The convex hull of points, in order (Andrew's monotone chain).
-fn convex(mut points: Vec<Point>) -> Vec<Point> {
-    few::sort(&mut points, |a, b| a.x.total_cmp(&b.x).then(a.y.total_cmp(&b.y)).is_lt());
-    if points.len() < 3 {
-        return points;
-    }
-    let half = |points: &mut dyn Iterator<Item = Point>| {
-        let mut chain: Vec<Point> = Vec::new();
-        for point in points {
-            while let [.., a, b] = chain[..] {
-                let turn = (b.x - a.x) * (point.y - a.y) - (b.y - a.y) * (point.x - a.x);
-                if turn > 0.0 {
-                    break;
-                }
-                chain.pop();
-            }
-            chain.push(point);
-        }
-        chain.pop();
-        chain
-    };
-    let mut outline = half(&mut points.iter().copied());
-    outline.extend(half(&mut points.iter().rev().copied()));
-    outline
-}
-
 /// Whether a point lies inside a closed polygon, such as a lasso (even-odd rule).
 #[must_use]
 pub fn inside(polygon: &[Point], point: Point) -> bool {
@@ -242,21 +182,6 @@ mod tests {
         let lane = Lane::between(A, 30.0, B, 30.0);
         assert_eq!(lane.at(1.7), lane.at(1.0));
         assert_eq!(lane.at(-3.0), lane.at(0.0));
-    }
-
-    #[test]
-    fn an_arc_of_more_than_half_takes_the_long_way() {
-        assert!(arc(A, 10.0, 0.75).contains(" 0 1 1 "));
-        assert!(arc(A, 10.0, 0.25).contains(" 0 0 1 "));
-    }
-
-    #[test]
-    fn a_hull_encloses_every_circle_of_its_group() {
-        let outline = convex(vec![A, B, Point::new(100.0, 50.0), Point::new(100.0, 10.0)]);
-        assert!(!outline.contains(&Point::new(100.0, 10.0)));
-        assert_eq!(outline.len(), 3);
-        assert!(hull(&[A, B], 10.0).is_some());
-        assert!(hull(&[], 10.0).is_none());
     }
 
     #[test]

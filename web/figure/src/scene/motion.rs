@@ -8,8 +8,9 @@ use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
-use super::geometry::{Lane, Point, arc};
+use super::geometry::{Lane, Point};
 use super::layout::Layout;
+use super::seating::GAP;
 
 /// A time on the cursor in microseconds; fractions of one matter at low speed.
 pub type Micros = f64;
@@ -20,6 +21,9 @@ const USUAL_FLIGHT: Micros = 10_000.0;
 
 /// The part of the way that a message of unknown arrival covers at most.
 const STOPS_SHORT: f64 = 0.9;
+
+/// A message starts and ends so many pixels from its nodes. Those of one broadcast then stand apart from the start.
+const CLEAR: (f64, f64) = (34.0, 16.0);
 
 /// How a message moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +56,19 @@ pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -
     for (key, message) in &view.messages {
         let Some(lane) = layout.lane(message.from, message.to) else { continue };
         let progress = progress(message, time, pace);
-        travelling.push(Travelling { key: *key, message, at: lane.at(progress), progress, lane });
+        // The lanes from a corner part more slowly than those from a node.
+        let share = |end, pixels: f64| {
+            let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { 0.0 };
+            (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
+        };
+        let (first, last) = (share(message.from, CLEAR.0), 1.0 - share(message.to, CLEAR.1));
+        travelling.push(Travelling {
+            key: *key,
+            message,
+            at: lane.at(first + (last - first) * progress),
+            progress,
+            lane,
+        });
     }
     travelling
 }
@@ -77,17 +93,6 @@ pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     }
 }
 
-/// A node's timer, as an arc of the remaining time.
-#[derive(Clone, Debug, PartialEq)]
-pub struct TimerArc {
-    /// The node.
-    pub node: NodeId,
-    /// The remaining share, from 1 down to 0.
-    pub left: f64,
-    /// The arc as an SVG path.
-    pub path: String,
-}
-
 /// The reading of a node's clock at `time`, in microseconds.
 #[must_use]
 pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
@@ -103,21 +108,13 @@ pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Optio
     Some((left.clamp(0.0, whole.max(0.0)), whole))
 }
 
-/// The timers of all nodes that run.
-#[must_use]
-pub fn timers(view: &View, layout: &Layout, time: Micros) -> Vec<TimerArc> {
-    let mut arcs = Vec::new();
-    for (id, node) in &view.nodes {
-        let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-        let (Some(place), Some((left, whole)), true) = (layout.node(*id), timer_left(node, time), runs) else {
-            continue;
-        };
-        if whole > 0.0 {
-            let left = left / whole;
-            arcs.push(TimerArc { node: *id, left, path: arc(place, layout.radius + 8.0, left) });
-        }
-    }
-    arcs
+/// The timers of all nodes that run: the share of each that is left, from 1 down to 0.
+pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
+    let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
+    running.filter_map(move |(id, node)| {
+        let (left, whole) = timer_left(node, time).filter(|(_, whole)| *whole > 0.0)?;
+        Some((*id, left / whole))
+    })
 }
 
 /// A message that was lost a moment ago.
@@ -168,14 +165,22 @@ pub fn losses(recent: &[Loss], layout: &Layout, time: Micros, linger: Micros) ->
         let strength = fade(loss.at, time, linger);
         if let (Some(lane), true) = (layout.lane(loss.from, loss.to), strength > 0.0) {
             let share = match loss.reason {
-                DropReason::SenderCrashed => 0.08,
-                DropReason::Cut | DropReason::Loss | DropReason::Hand => 0.5,
-                DropReason::ReceiverDown => 0.9,
+                DropReason::SenderCrashed => 0.15,
+                DropReason::Cut => crossing(&lane, loss.from, layout).unwrap_or(0.5),
+                DropReason::Loss | DropReason::Hand => 0.5,
+                DropReason::ReceiverDown => 0.85,
             };
             marks.push(LossMark { at: lane.at(share), strength, reason: loss.reason });
         }
     }
     marks
+}
+
+/// The share of a lane at which it has left its sender's side, and is in the gap.
+fn crossing(lane: &Lane, from: Endpoint, layout: &Layout) -> Option<f64> {
+    let Endpoint::Node(from) = from else { return None };
+    let side = layout.side(from)?.bounds;
+    (1..200).map(|step| f64::from(step) / 200.0).find(|share| side.distance(lane.at(*share)) > GAP * 0.42)
 }
 
 /// The strength at `time` of a mark that appeared at `since` and fades over `linger`, from 1 down to 0.
@@ -194,7 +199,7 @@ mod tests {
     use crate::scene::layout::Size;
 
     fn layout() -> Layout {
-        Layout::new(Size::default(), &[NodeId(1), NodeId(2), NodeId(3)], &[ClientId(1)])
+        crate::scene::layout::tests::layout(Size::default(), 3)
     }
 
     fn message(departed: u64, arrives: Option<u64>) -> MessageView {
@@ -219,7 +224,8 @@ mod tests {
         let lane = layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends stand");
         for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0] {
             for travelling in messages(&view, &layout, time, Pace::Smooth) {
-                assert_eq!(travelling.at, lane.at((time - 1_000.0) / 10_000.0));
+                let mut way = (100..=990).map(|step| lane.at(f64::from(step) / 1_000.0));
+                assert!(way.any(|at| at.distance(travelling.at) < 1.0), "at {time}");
             }
         }
     }
@@ -265,8 +271,7 @@ mod tests {
             node.status.timer = Some(timer);
             view.nodes.insert(NodeId(id), node);
         }
-        let arcs = timers(&view, &layout(), 0.0);
-        assert_eq!(arcs.iter().map(|arc| arc.node).collect::<Vec<_>>(), [NodeId(1)]);
+        assert_eq!(timers(&view, 0.0).collect::<Vec<_>>(), [(NodeId(1), 1.0)]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The shapes that stay fixed between two events.
 //!
-//! These are the nodes with their votes and disks, the lanes, whole or cut, and the hulls around the groups of a
-//! partition. They change with each event, not with each frame; `motion` has the moving shapes.
+//! These are the nodes with their votes and disks, and the lanes, whole or cut.
+//! They change with each event, not with each frame; `motion` has the moving shapes.
 
 use quorumscope_core::few;
 use std::collections::BTreeSet;
@@ -14,8 +14,9 @@ use quorumscope_lab::trace::face::{self, Conflict, MessageKind, Ring, RoleFace, 
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
-use super::geometry::{Lane, Point, hull};
+use super::geometry::{Lane, Point};
 use super::layout::Layout;
+use super::sides::groups;
 
 /// The number of hues that terms cycle through. The term's number is always shown too.
 pub const HUES: u64 = 6;
@@ -55,6 +56,8 @@ pub struct NodeShape {
     pub term: Term,
     /// The term as text: `term 3`, `epoch 1, view 0`.
     pub when: String,
+    /// What its protocol shows of its state: an acceptor's promise and vote.
+    pub notes: Vec<String>,
     /// One dot per voter while it asks for votes; empty otherwise.
     pub votes: Vec<VoteDot>,
     /// Its disk.
@@ -77,27 +80,7 @@ impl NodeShape {
     pub fn label(&self) -> String {
         let when = (self.look.ring != Ring::Crossed).then_some(&self.when);
         let label = format!("{}, {}", self.id, self.standing());
-        when.into_iter().chain(&self.differs).fold(label, |label, more| format!("{label}, {more}"))
-    }
-
-    /// How far below the middle the term is written, to leave room for a crown, an eye or votes.
-    #[must_use]
-    pub fn term_drop(&self, radius: f64) -> f64 {
-        match self.look.ring {
-            _ if !self.votes.is_empty() => radius * 0.02,
-            Ring::Small if self.part == Part::Observer => radius * 0.4,
-            Ring::Crowned => radius * 0.42,
-            Ring::Paused => radius * 0.1,
-            Ring::Plain | Ring::Dashed | Ring::Small | Ring::Crossed => radius * 0.22,
-        }
-    }
-
-    /// Each vote with the centre and radius of its dot, in a node of this radius.
-    pub fn vote_dots(&self, radius: f64) -> impl Iterator<Item = (VoteDot, Point, f64)> {
-        let count = self.votes.len() as f64;
-        let gap = (radius * 1.42 / count.max(1.0)).min(radius * 0.27);
-        let first = self.place.moved(-gap * (count - 1.0) / 2.0, radius * 0.42);
-        self.votes.iter().enumerate().map(move |(index, dot)| (*dot, first.moved(gap * index as f64, 0.0), gap * 0.36))
+        when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
     }
 }
 
@@ -145,6 +128,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             threat: face::threat(view, node),
             term: node.status.term,
             when: face::term(view.runs(), node.epoch(), node.status.term),
+            notes: view.notes(node),
             votes: vote_dots(view, *id, node),
             disk: match node.liveness {
                 Liveness::Down | Liveness::Crashed | Liveness::Broken => Disk::Down,
@@ -237,7 +221,7 @@ pub enum LaneState {
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let runs =
         |id: &NodeId| view.nodes.get(id).is_some_and(|node| matches!(node.liveness, Liveness::Up | Liveness::Paused));
-    let groups = groups(view);
+    let groups = groups(view, &view.cut);
     let together = |a: &NodeId, b: &NodeId| groups.iter().any(|group| group.contains(a) && group.contains(b));
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
@@ -262,42 +246,16 @@ pub fn is_cut(view: &View, from: NodeId, to: NodeId) -> bool {
     view.cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)))
 }
 
-/// The groups that a partition has split the nodes into: nodes that hear each
-/// other, perhaps through others. One group means that there is no partition.
+/// The liveness as a name, for assistive technology and tests.
 #[must_use]
-pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
-    let mut left: BTreeSet<NodeId> = few::set(view.nodes.keys().copied());
-    let mut groups = Vec::new();
-    while let Some(first) = left.pop_first() {
-        let mut group = vec![first];
-        let mut reached = 0;
-        while let Some(member) = group.get(reached).copied() {
-            reached += 1;
-            let hears = |other: &NodeId| !is_cut(view, member, *other) || !is_cut(view, *other, member);
-            let near: Vec<NodeId> = left.iter().filter(|other| hears(other)).copied().collect();
-            for other in near {
-                left.remove(&other);
-                group.push(other);
-            }
-        }
-        few::sort(&mut group, |a, b| a < b);
-        groups.push(group);
+pub fn status_name(liveness: Liveness) -> &'static str {
+    match liveness {
+        Liveness::Up => "up",
+        Liveness::Paused => "paused",
+        Liveness::Down => "down",
+        Liveness::Crashed => "crashed",
+        Liveness::Broken => "broken",
     }
-    groups
-}
-
-/// The hulls around the groups of a partition, as SVG paths; empty without a partition.
-#[must_use]
-pub fn hulls(view: &View, layout: &Layout) -> Vec<String> {
-    let groups = groups(view);
-    if groups.len() < 2 {
-        return Vec::new();
-    }
-    let outline = |group: &Vec<NodeId>| {
-        let places: Vec<Point> = group.iter().filter_map(|node| layout.node(*node)).collect();
-        hull(&places, layout.radius + 19.0)
-    };
-    groups.iter().filter_map(outline).collect()
 }
 
 #[cfg(test)]
@@ -309,6 +267,7 @@ mod tests {
 
     use super::*;
     use crate::scene::layout::Size;
+    use crate::scene::layout::tests::layout;
 
     fn view(count: u32) -> View {
         let mut view = View::default();
@@ -339,7 +298,7 @@ mod tests {
             held: false,
         };
         view.messages.insert((RecordId::default(), 0), message);
-        let layout = Layout::new(Size::default(), &[NodeId(1), NodeId(2), NodeId(3), NodeId(4)], &[]);
+        let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
         assert_eq!(shapes[0].votes, [VoteDot::Have, VoteDot::Refused, VoteDot::Coming, VoteDot::Open]);
         assert!(shapes[1].votes.is_empty());
@@ -350,7 +309,7 @@ mod tests {
         let mut view = view(4);
         view.voters = vec![NodeId(1), NodeId(2), NodeId(3)];
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Candidate;
-        let layout = Layout::new(Size::default(), &[NodeId(1), NodeId(2), NodeId(3), NodeId(4)], &[]);
+        let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
         assert_eq!(shapes[0].votes.len(), 3);
         let parts: Vec<Part> = shapes.iter().map(|shape| shape.part).collect();
@@ -361,18 +320,18 @@ mod tests {
     fn a_partition_shows_its_groups_and_a_one_way_cut_does_not_split() {
         let mut view = view(3);
         cut(&mut view, 1, 2);
-        assert_eq!(groups(&view).len(), 1);
+        assert_eq!(groups(&view, &view.cut).len(), 1);
         cut(&mut view, 2, 1);
         cut(&mut view, 1, 3);
         cut(&mut view, 3, 1);
-        assert_eq!(groups(&view), [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
+        assert_eq!(groups(&view, &view.cut), [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
     }
 
     #[test]
     fn a_lane_tells_a_cut_from_a_one_way_cut() {
         let mut view = view(2);
         cut(&mut view, 1, 2);
-        let layout = Layout::new(Size::default(), &[NodeId(1), NodeId(2)], &[]);
+        let layout = layout(Size::default(), 2);
         let states = |view: &View| lanes(view, &layout).iter().map(|lane| lane.state).collect::<Vec<_>>();
         assert_eq!(states(&view), [LaneState::CutOneWay, LaneState::Open]);
         cut(&mut view, 2, 1);

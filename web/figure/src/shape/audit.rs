@@ -90,7 +90,8 @@ pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
         if !label.bounds.is_within(size) {
             faults.push(format!("\"{text}\" at {} is cut off", label.bounds.from));
         }
-        for (_, other) in all.iter().enumerate().filter(|(other, _)| *other != index) {
+        let over = all[..index].iter().filter(|other| other.claim != Claim::Beneath).chain(&all[index + 1..]);
+        for other in over {
             if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
                 let (what, at) = (other.text.unwrap_or("a shape"), other.bounds.center());
                 faults.push(format!("\"{text}\" at {} is covered by {what} at {at}", label.bounds.center()));
@@ -105,6 +106,7 @@ fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Claim, a
         let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
         let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
         let claim = if shape.claim == Claim::Free { claim } else { shape.claim };
+        let hides = matches!(claim, Claim::Solid | Claim::Beneath);
         let mut add = |Bounds { from, to }, reach, text| {
             all.push(Placed { bounds: Bounds { from: point(from), to: point(to) }, reach, text, claim });
         };
@@ -113,8 +115,8 @@ fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Claim, a
             Form::Text(at, text, font) if !text.is_empty() => {
                 add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
             }
-            Form::Circle(at, radius) if claim == Claim::Solid => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
-            Form::Rect(at, (width, height), _) if claim == Claim::Solid => {
+            Form::Circle(at, radius) if hides => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
+            Form::Rect(at, (width, height), _) if hides => {
                 add(Bounds::new(*at, *width, *height), 0.0, None);
             }
             Form::Text(..) | Form::Circle(..) | Form::Rect(..) | Form::Path(_) => {}
@@ -138,6 +140,8 @@ mod tests {
         assert_eq!(count(dot.clone().solid(), &[]), 0);
         assert_eq!(count(dot.clone().solid().moving(Motion::At(at)), &[]), 1);
         assert_eq!(count(Shape::placed(at.moved(0.0, 20.0), 6.0, vec![dot.clone()]).solid(), &[]), 1);
+        assert_eq!(count(name(at).beneath(), &[]), 1);
+        assert!(faults(&[name(at).beneath(), name(at).label()], size, &[]).is_empty());
         assert_eq!(count(name(at.moved(9.0, 4.0)), &[]), 1);
         assert_eq!(count(name(Point::new(98.0, 90.0)).label(), &[]), 1);
         assert_eq!(count(dot, &[Bounds::new(at, 30.0, 30.0)]), 1);

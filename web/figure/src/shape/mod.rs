@@ -90,6 +90,8 @@ pub enum Claim {
     Label,
     /// Its circles and rectangles hide what they touch.
     Solid,
+    /// It travels beneath the labels. Like a solid shape, it hides those that are painted before it.
+    Beneath,
 }
 
 impl Motion {
@@ -186,6 +188,12 @@ impl Shape {
     #[must_use]
     pub fn solid(self) -> Self {
         Self { claim: Claim::Solid, ..self }
+    }
+
+    /// Declares that labels are painted over it: see [`Claim::Beneath`].
+    #[must_use]
+    pub fn beneath(self) -> Self {
+        Self { claim: Claim::Beneath, ..self }
     }
 
     /// The members of a group.

@@ -207,6 +207,7 @@ fn read_look(look: &JsValue) -> Result<Look, Error> {
         theme: text("theme").map_or(Ok(default.theme), |name| Theme::named(&name))?,
         selected: text("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
         pace: if get(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
+        playing: get(look, "playing").is_truthy(),
         window: number("from").map(time).zip(number("to").map(time)),
     })
 }

@@ -1,0 +1,121 @@
+//! Where do the words beside a node stand, and the caption of a side?
+//!
+//! Words take the first free place outside the ring. If there is none, they wrap, and then they shrink. In a crowd they
+//! are left out: the outline and the accessible name say the same.
+
+use quorumscope_lab::trace::face::Ring;
+use quorumscope_lab::trace::state::state_of;
+use quorumscope_lab::view::View;
+
+use super::cluster::Details;
+use crate::scene::floor::{Floor, Wish};
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Anchor, Layout, RIM, Side};
+use crate::scene::ring::NodeShape;
+use crate::scene::sides::Verdict;
+use crate::shape::ink::{BAD, GOOD, INK, MUTED, SOFT};
+use crate::shape::{Font, Shape, font};
+
+/// From one line to the next, as a share of the size of its letters.
+const LEADING: f64 = 1.22;
+
+/// The most values of a state machine that stand at a node.
+const VALUES: usize = 2;
+
+#[derive(Clone)]
+struct Line {
+    text: String,
+    font: Font,
+    class: &'static str,
+}
+
+/// The words of a node, relative to its centre. They take their room from the floor.
+pub(super) fn of_node(
+    view: &View,
+    shape: &NodeShape,
+    layout: &Layout,
+    details: Details,
+    floor: &mut Floor,
+) -> Vec<Shape> {
+    let lines = lines(view, shape, layout.space.letters, details);
+    let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
+    let (within, middle) = layout.home(shape.id);
+    let forms = [(false, 1.0), (true, 1.0), (false, 0.86), (true, 0.86)].map(|(wrap, scale)| (false, wrap, scale));
+    let inward = [(true, false, 1.0), (true, false, 0.86), (true, true, 0.86), (true, false, 0.74), (true, true, 0.74)];
+    let found = forms.into_iter().chain(inward).find_map(|(inward, wrap, scale)| {
+        let lines: Vec<Line> = lines.iter().flat_map(|line| line.set(wrap, scale)).collect();
+        let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
+        let height = lines.iter().map(|line| line.font.size * LEADING).sum();
+        let wish = Wish { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
+        Some((floor.beside(wish, (width, height))?, lines))
+    });
+    let Some((bounds, lines)) = found else { return Vec::new() };
+    floor.boxes.push(bounds);
+    let (x, anchor) = match (bounds.from.x > at.x, bounds.to.x < at.x) {
+        (true, _) => (bounds.from.x, Anchor::Start),
+        (_, true) => (bounds.to.x, Anchor::End),
+        (false, false) => (bounds.center().x, Anchor::Middle),
+    };
+    let (mut y, mut named) = (bounds.from.y, false);
+    let text = |Line { text, font, class }| {
+        y += font.size * LEADING;
+        let at = Point::new(x - at.x, y - font.size * 0.33 - at.y);
+        let text = Shape::text(at, text, font.anchor(anchor).halo()).class(class).label();
+        let is_first = class == "role differs" && !core::mem::replace(&mut named, true);
+        if is_first { text.test(format!("differs-{}", shape.id)) } else { text }
+    };
+    lines.into_iter().map(text).collect()
+}
+
+fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<Line> {
+    let mut lines = Vec::new();
+    let mut add = |text, font, class| lines.push(Line { text, font, class });
+    let down = shape.look.ring == Ring::Crossed;
+    if details.roles || down {
+        let role = match shape.look.ring {
+            _ if down || shape.lies => font(BAD, letters),
+            Ring::Crowned => font(INK, letters).bold(),
+            Ring::Plain | Ring::Dashed | Ring::Small | Ring::Paused | Ring::Crossed => font(MUTED, letters),
+        };
+        add(shape.standing(), role, "role");
+    }
+    if let Some(differs) = &shape.differs {
+        add(differs.clone(), font(BAD, letters).bold(), "role differs");
+    }
+    for note in &shape.notes {
+        add(note.clone(), font(if down { MUTED } else { INK }, letters), "role note");
+    }
+    let state = details.values.then(|| state_of(view, shape.id, |_| None)).flatten();
+    for (name, value) in state.iter().flat_map(|(_, rows)| rows).take(VALUES) {
+        let font = font(INK, letters * 1.5).bold();
+        add(font.fit(&format!("{name} = {value}"), letters * 11.0), font, "role value");
+    }
+    lines
+}
+
+impl Line {
+    /// This line at a scale. A long one may break at the space nearest to its middle, or better after a comma.
+    fn set(&self, wrap: bool, scale: f64) -> Vec<Self> {
+        let (text, font) = (self.text.as_str(), Font { size: self.font.size * scale, ..self.font });
+        let badness = |at: &usize| at.abs_diff(text.len() / 2) + if text[..*at].ends_with([',', ':']) { 0 } else { 5 };
+        let seam = text.match_indices(' ').map(|(at, _)| at).min_by_key(badness).filter(|_| wrap && text.len() > 12);
+        let parts = seam.map_or_else(|| vec![text], |at| vec![&text[..at], &text[at + 1..]]);
+        parts.into_iter().map(|part| Self { text: part.into(), font, class: self.class }).collect()
+    }
+}
+
+/// The verdict at the top of a side's box, in one line or two.
+pub(super) fn of_side(side: &Side, verdict: &Verdict, letters: f64) -> Shape {
+    let Verdict { count, words, enough } = verdict;
+    let (room, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);
+    let plain = font(if *enough { GOOD } else { SOFT }, letters * 1.08).bold().halo();
+    let lines = match side.inside.from.y - top > letters * 2.7 {
+        true => vec![count.clone(), (*words).into()],
+        false => vec![format!("{count}: {words}")],
+    };
+    let line = |(index, text): (usize, String)| {
+        let font = Font { size: plain.size * (room / plain.width(&text)).clamp(0.0, 1.0), ..plain };
+        Shape::text(Point::new(side.bounds.center().x, top + letters * 1.25 * (index + 1) as f64), text, font)
+    };
+    Shape::group(lines.into_iter().enumerate().map(line).collect()).label().test("quorum")
+}

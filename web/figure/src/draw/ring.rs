@@ -1,0 +1,86 @@
+//! What does the cluster panel of a figure add to the cluster? A legend and a clock.
+
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::trace::face;
+use quorumscope_lab::view::View;
+
+use super::cluster::{Cluster, Details, Pointed};
+use super::traffic::Instant;
+use super::{Look, Moment, message};
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Anchor, Cast, Layout, Size, Space};
+use crate::scene::table;
+use crate::shape::ink::{BAD, MUTED};
+use crate::shape::{Ink, Selection, Shape, fill, font};
+
+/// The height of the legend below the nodes, in pixels.
+const LEGEND: f64 = 22.0;
+
+/// The width of the clock beside it.
+const CLOCK: f64 = 66.0;
+
+/// What the cluster panel needs to know beyond the view.
+#[derive(Default)]
+pub(crate) struct Outlook {
+    /// Whether quorums are one vote too small.
+    pub weakened: bool,
+    /// The sides after the next change of links, and how far the nodes have glided there. The glide ends at the change.
+    pub coming: Option<(Vec<Vec<NodeId>>, f64)>,
+}
+
+fn details() -> Details {
+    Details { disks: false, arrows: true, controls: false, ..Details::default() }
+}
+
+fn space(size: Size) -> Space {
+    Space { size, reserved: (2.0, LEGEND), letters: 11.5 }
+}
+
+pub(super) fn layout(view: &View, size: Size) -> Layout {
+    Layout::new(space(size), &details().cast(view))
+}
+
+pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &Look) -> Vec<Shape> {
+    let (view, cast) = (moment.view, details().cast(moment.view));
+    let mut layout = Layout::new(space(size), &cast);
+    if let Some((groups, share)) = moment.outlook.coming.clone().filter(|(groups, _)| *groups != cast.groups) {
+        layout = Layout::new(space(size), &Cast { groups, ..cast }).coming_from(&layout, share);
+    }
+    let cluster = Cluster::new(view, layout, details(), moment.outlook.weakened);
+    let selection = look.selected.map(Selection::Node);
+    let now = Instant { time: moment.time, pace: look.pace, losses: &moment.losses, linger: moment.linger, selection };
+    let mut shapes = cluster.ground(view, None);
+    shapes.extend(cluster.timers(view, moment.time));
+    shapes.extend(cluster.messages(view, now));
+    shapes.extend(cluster.losses(now));
+    shapes.extend(cluster.nodes(&Pointed { selection, ..Pointed::default() }));
+    shapes.extend(legend(view, size));
+    let corner = Point::new(size.width - 10.0, size.height - 9.0);
+    shapes.push(Shape::text(corner, moment.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
+    shapes
+}
+
+/// Names a violation if there is one. Otherwise it names the newest terms and the messages in flight, as many as fit.
+fn legend(view: &View, size: Size) -> Vec<Shape> {
+    let (mut at, room) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
+    if let Some(violation) = view.violations.first() {
+        let font = font(BAD, 12.0).bold().anchor(Anchor::Start);
+        return vec![Shape::text(at, font.fit(&format!("Violated: {}", violation.property), room - 10.0), font)];
+    }
+    let plain = font(MUTED, 11.0).anchor(Anchor::Start);
+    let mut item = |sign: Shape, words: &str| {
+        let here = at;
+        at.x += plain.width(words) + 29.0;
+        let words = Shape::text(Point::new(17.0, 0.0), words, plain).label();
+        (at.x <= room + 12.0).then(|| Shape::placed(here, 1.0, vec![sign, words]))
+    };
+    let mut shapes = Vec::new();
+    for term in table::legend_terms(view, (size.width / 200.0) as usize) {
+        let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(Ink::of(term)));
+        shapes.extend(item(swatch, &face::term(view.runs(), view.epoch_of(term), term)));
+    }
+    for kind in face::legend(view) {
+        shapes.extend(item(message::sample(kind, Point::new(6.0, -4.0), 0.58), kind.words()));
+    }
+    shapes
+}

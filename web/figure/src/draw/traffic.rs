@@ -1,0 +1,131 @@
+//! How is that part of the cluster drawn which changes with each frame? Timers, messages, and the marks of lost ones.
+
+use core::f64::consts::TAU;
+
+use quorumscope_core::record::{DropReason, Endpoint};
+use quorumscope_lab::trace::face::{self, MessageFace, MessageKind, Subjects};
+use quorumscope_lab::view::View;
+
+use super::cluster::Cluster;
+use super::message::{self, REACH};
+use crate::scene::geometry::Point;
+use crate::scene::glyph;
+use crate::scene::layout::{Anchor, RING_LIMIT};
+use crate::scene::motion::{self, Loss, Micros, Pace, Travelling};
+use crate::shape::ink::{ACCENT, BAD, SOFT, TERMS, WARN};
+use crate::shape::{Bounds, Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
+
+/// More messages than these would only cover each other.
+const MAX_MESSAGES: usize = 400;
+
+/// One frame.
+#[derive(Clone, Copy, Debug)]
+pub struct Instant<'a> {
+    /// The cursor's time.
+    pub time: Micros,
+    /// How messages move.
+    pub pace: Pace,
+    /// The messages that were lost a moment ago.
+    pub losses: &'a [Loss],
+    /// How long their marks linger.
+    pub linger: Micros,
+    /// The selection.
+    pub selection: Option<Selection>,
+}
+
+impl Cluster {
+    /// The timers. Each is a circle with one long dash, so that a single number shortens it.
+    #[must_use]
+    pub fn timers(&self, view: &View, time: Micros) -> Vec<Shape> {
+        let radius = self.layout.radius + 6.0;
+        let length = TAU * radius;
+        let timer = |(id, left): (_, f64)| {
+            let ink = if self.details.terms { Ink::of(view.nodes.get(&id)?.status.term) } else { TERMS[1] };
+            let paint = if left < 0.12 { stroke(ink, 4.2) } else { stroke(ink, 2.8).opacity(0.75) };
+            let circle = Shape::circle(Point::default(), radius, paint.dashed(length, length + 8.0));
+            let timer = Shape::turned(self.layout.node(id)?, -90.0, vec![circle]).class("timer");
+            Some(timer.moving(Motion::DashOffset(length * (1.0 - left))).on(Layer::Ground))
+        };
+        motion::timers(view, time).filter(|_| self.details.timers).filter_map(timer).collect()
+    }
+
+    /// The messages on their way.
+    #[must_use]
+    pub fn messages(&self, view: &View, now: Instant<'_>) -> Vec<Shape> {
+        let (subjects, mut shapes) = (Subjects::at(view), Vec::new());
+        let scale = (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.letters / 12.0).max(1.0);
+        for moving in motion::messages(view, &self.layout, now.time, now.pace).iter().take(MAX_MESSAGES) {
+            let face = face::message(&moving.message.content);
+            if face.letter.is_empty() && !self.details.heartbeats {
+                continue;
+            }
+            let (id, copy) = moving.key;
+            let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
+            let selected = now.selection == Some(selection);
+            let ink = if self.details.terms || face.term.is_none() { message::ink(&face) } else { TERMS[1] };
+            if selected || self.details.arrows {
+                let strength = if view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 };
+                let way = if selected { way(moving, ACCENT, 0.9) } else { way(moving, ink, strength) };
+                shapes.push(way.key(format!("way {key}")));
+            }
+            let rim = match (selected, moving.message.held) {
+                (true, _) => stroke(ACCENT, 1.5),
+                (false, true) => stroke(WARN, 1.6).dashed(2.0, 4.0),
+                (false, false) => Paint::default(),
+            };
+            let mut parts = vec![
+                Shape::circle(Point::default(), REACH * scale + 4.5, rim).class("reach"),
+                message::symbol(&face, ink, Point::default(), scale),
+            ];
+            parts.extend(subjects.tag(&face).map(message::tag).or_else(|| part_of_snapshot(&face, scale)));
+            let shape = Shape::group(parts).class("message").class_if(selected, "selected");
+            let shape = shape.class_if(moving.message.held, "held").test("message").key(key).selects(selection);
+            shapes.push(shape.moving(Motion::At(moving.at)).on(Layer::Ground).beneath());
+        }
+        shapes
+    }
+
+    /// A cross for each message that was lost a moment ago. The last gives its reason, if there is room.
+    #[must_use]
+    pub fn losses(&self, now: Instant<'_>) -> Vec<Shape> {
+        let marks = motion::losses(now.losses, &self.layout, now.time, now.linger);
+        let plain = font(BAD, self.layout.space.letters * 0.95).anchor(Anchor::Start).halo();
+        let mark = |(index, loss): (usize, &motion::LossMark)| {
+            let mut shapes = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
+            let (at, why) = (loss.at.moved(12.0, 4.0), reason(loss.reason));
+            // The gap between two sides says that the link is cut.
+            let is_news = index + 1 == marks.len() && (loss.reason != DropReason::Cut || self.layout.sides.is_empty());
+            if is_news && self.details.controls && self.floor.is_free(Bounds::of_text(at, why, plain), self.layout.area)
+            {
+                shapes.push(Shape::text(at, why, plain));
+            }
+            Shape::group(shapes).class("loss").moving(Motion::Opacity(loss.strength.sqrt())).on(Layer::Ground).beneath()
+        };
+        marks.iter().enumerate().map(mark).collect()
+    }
+}
+
+/// The lane of a message as an arrow. A client's is dashed.
+fn way(Travelling { lane, message, .. }: &Travelling<'_>, ink: Ink, strength: f64) -> Shape {
+    let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+    let line = if between_nodes { stroke(ink, 1.2) } else { stroke(ink, 1.2).dashed(2.0, 4.0) };
+    let arrow = vec![Shape::path(lane.path(), line), Shape::path(glyph::tip(lane.bend, lane.to), fill(ink))];
+    Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Ground)
+}
+
+/// Where in its snapshot a chunk begins.
+fn part_of_snapshot(face: &MessageFace, scale: f64) -> Option<Shape> {
+    let (_, offset) = face.fields.iter().find(|(name, _)| face.kind == MessageKind::Snapshot && *name == "offset")?;
+    let at = Point::new(0.0, REACH * scale + 11.0);
+    Some(Shape::text(at, format!("from byte {offset}"), font(SOFT, 10.5).halo()))
+}
+
+fn reason(reason: DropReason) -> &'static str {
+    match reason {
+        DropReason::Loss => "lost",
+        DropReason::Cut => "link is cut",
+        DropReason::ReceiverDown => "receiver is down",
+        DropReason::SenderCrashed => "sender crashed first",
+        DropReason::Hand => "dropped by hand",
+    }
+}

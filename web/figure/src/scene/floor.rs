@@ -1,0 +1,81 @@
+//! Where is there still room? Words and menus take the first place that covers nothing.
+
+use core::f64::consts::FRAC_1_SQRT_2;
+
+use quorumscope_core::few;
+
+use super::geometry::Point;
+use crate::shape::Bounds;
+
+/// The eight directions. On a tie the earlier wins.
+const DIRECTIONS: [(f64, f64); 8] =
+    [(0.0, 1.0), (1.0, 0.0), (-1.0, 0.0), (0.0, -1.0), (1.0, -1.0), (-1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
+
+/// What is taken.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Floor {
+    /// Centres and radii.
+    pub discs: Vec<(Point, f64)>,
+    /// Boxes.
+    pub boxes: Vec<Bounds>,
+}
+
+/// A search for room beside a round shape.
+#[derive(Clone, Copy, Debug)]
+pub struct Wish {
+    /// The centre of the shape.
+    pub at: Point,
+    /// The distance to keep from it.
+    pub reach: f64,
+    /// The point to keep away from.
+    pub middle: Point,
+    /// The box to stay in.
+    pub within: Bounds,
+    /// Whether a place towards `middle` will do.
+    pub inward: bool,
+}
+
+impl Floor {
+    /// Whether a box lies within another and touches nothing.
+    #[must_use]
+    pub fn is_free(&self, bounds: Bounds, within: Bounds) -> bool {
+        within.grown(0.01).with(bounds) == within.grown(0.01)
+            && self.discs.iter().all(|(at, radius)| bounds.distance(*at) >= *radius)
+            && self.boxes.iter().all(|other| !other.overlaps(bounds.grown(2.0)))
+    }
+
+    /// A free box of this width and height, as far outwards as possible.
+    #[must_use]
+    pub fn beside(&self, wish: Wish, (width, height): (f64, f64)) -> Option<Bounds> {
+        let Wish { at, reach, middle, within, inward } = wish;
+        let length = at.distance(middle).max(1.0);
+        let slant = |(x, y): (f64, f64)| if x != 0.0 && y != 0.0 { FRAC_1_SQRT_2 } else { 1.0 };
+        // Straight beside, above or below reads better than at a slant.
+        let merit = |(x, y): (f64, f64)| {
+            (x * (at.x - middle.x) + y * (at.y - middle.y)) / length * slant((x, y)) + 1.5 * (slant((x, y)) - 1.0)
+        };
+        let mut order: Vec<(f64, usize)> = DIRECTIONS.iter().map(|way| merit(*way)).zip(0..).collect();
+        few::sort(&mut order, |a, b| if (a.0 - b.0).abs() < 0.01 { a.1 < b.1 } else { a.0 > b.0 });
+        let place = |(_, index): (f64, usize)| {
+            let (x, y) = DIRECTIONS[index];
+            let near = at.moved(x * reach * slant((x, y)), y * reach * slant((x, y)));
+            let corner = near.moved((x - 1.0) * width / 2.0, (y - 1.0) * height / 2.0);
+            // It may slide along an edge of its room.
+            let left = corner.x.min(within.to.x - width).max(within.from.x);
+            let top = corner.y.min(within.to.y - height).max(within.from.y);
+            Bounds::new(Point::new(left, top), width, height)
+        };
+        let mut places = order.into_iter().filter(|(merit, _)| inward || *merit > -0.1).map(place);
+        places.find(|bounds| self.is_free(*bounds, within))
+    }
+
+    /// A free box of this width and height, at a point or near it.
+    #[must_use]
+    pub fn near(&self, at: Point, (width, height): (f64, f64), within: Bounds) -> Option<Bounds> {
+        let around =
+            |step: u8| DIRECTIONS.map(|(x, y)| at.moved(x * f64::from(step) * 14.0, y * f64::from(step) * 10.0));
+        let centres = core::iter::once(at).chain((1..16).flat_map(around));
+        let mut places = centres.map(|at| Bounds::new(at.moved(-width / 2.0, -height / 2.0), width, height));
+        places.find(|bounds| self.is_free(*bounds, within))
+    }
+}

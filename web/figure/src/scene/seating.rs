@@ -1,0 +1,143 @@
+//! How do groups of nodes share an area?
+//!
+//! It tries a few arrangements and keeps the one that leaves most room. If none leaves enough, the nodes shrink.
+
+use core::f64::consts::{FRAC_PI_2, PI, TAU};
+
+use super::geometry::{Point, cos, sin};
+use super::layout::{RIM, RING_LIMIT};
+use crate::shape::Bounds;
+
+/// Pixels between two sides of a partition.
+pub const GAP: f64 = 26.0;
+
+/// The least radius that holds a name.
+const SMALLEST: f64 = 13.0;
+
+/// What a node needs.
+#[derive(Clone, Copy)]
+pub(super) struct Need {
+    pub radius: f64,
+    /// The size of its words.
+    pub letters: f64,
+    /// How many lines they have.
+    pub lines: usize,
+}
+
+/// The places of one group.
+pub(super) struct Seats {
+    pub bounds: Bounds,
+    pub inside: Bounds,
+    pub places: Vec<Point>,
+    /// The room that it has, as a share of the room that it needs.
+    ease: f64,
+}
+
+/// The radius of the nodes, and the seats of groups of these sizes.
+pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<Seats>) {
+    let ease = |all: &[Seats]| all.iter().map(|seats| seats.ease).fold(f64::INFINITY, f64::min);
+    loop {
+        let tried = (1..=counts.len().min(7)).map(|rows| in_rows(counts, rows, area, need));
+        let best = tried.reduce(|best, next| if ease(&next) > ease(&best) * 1.05 { next } else { best });
+        let best = best.unwrap_or_default();
+        if ease(&best) >= 1.0 || need.radius <= SMALLEST {
+            let nearest = best.iter().map(|seats| closest(&seats.places)).fold(f64::INFINITY, f64::min);
+            return (need.radius.min(nearest / 2.4), best);
+        }
+        need.radius = (need.radius * 0.93).max(SMALLEST);
+    }
+}
+
+/// Gives each group a box, in so many rows. A larger group gets a larger box.
+fn in_rows(counts: &[usize], rows: usize, area: Bounds, need: Need) -> Vec<Seats> {
+    if let [count] = counts {
+        return vec![in_box(*count, area, None, need)];
+    }
+    let rows: Vec<&[usize]> = counts.chunks(counts.len().div_ceil(rows)).collect();
+    let weight = |count: &usize| (*count as f64).sqrt();
+    let heights: Vec<f64> = rows.iter().map(|row| row.iter().map(weight).fold(0.0, f64::max)).collect();
+    let mut all = Vec::new();
+    for (row, (top, height)) in rows.iter().zip(shares(&heights, area.from.y, area.to.y)) {
+        let widths: Vec<f64> = row.iter().map(weight).collect();
+        for (count, (left, width)) in row.iter().zip(shares(&widths, area.from.x, area.to.x)) {
+            // A narrow box has its caption in two lines.
+            let caption = need.letters * if width < need.letters * 19.0 { 2.7 } else { 1.4 } + 6.0;
+            all.push(in_box(*count, Bounds::new(Point::new(left, top), width, height), Some(caption), need));
+        }
+    }
+    all
+}
+
+/// Divides a stretch by weights, with gaps: the start and the length of each part.
+fn shares(weights: &[f64], mut from: f64, to: f64) -> impl Iterator<Item = (f64, f64)> {
+    let gaps = (weights.len() - 1) as f64;
+    let gap = GAP.min((to - from) / (4.0 * gaps + 1.0));
+    let unit = (to - from - gap * gaps) / weights.iter().sum::<f64>();
+    weights.iter().map(move |weight| {
+        let start = from;
+        from += weight * unit + gap;
+        (start, weight * unit)
+    })
+}
+
+fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Seats {
+    let inside =
+        caption.map_or(bounds, |caption| Bounds { from: bounds.from.moved(0.0, caption), ..bounds }.grown(-3.0));
+    let (width, height) = (inside.to.x - inside.from.x, inside.to.y - inside.from.y);
+    let reach = need.radius + RIM + 2.0;
+    let tall = need.lines as f64 * need.letters * 1.25 + 2.0;
+    let wide = need.letters * [0.0, 8.0, 11.5][need.lines.min(2)];
+    // The first node of a whole cluster is at the top. The ring of a side may turn.
+    let turns = [0.0, -PI / count.max(1) as f64, -FRAC_PI_2];
+    let mut best = Seats { bounds, inside, places: Vec::new(), ease: f64::NEG_INFINITY };
+    for turn in &turns[..if caption.is_some() { 3 } else { 1 }] {
+        let (unit, extent) = pattern(count, *turn, width / height.max(1.0));
+        let is_row = extent.y < 0.01;
+        // The words stand beside the nodes, or above and below them. Those of a single row, or of rows, stand below.
+        let above = if is_row || count > RING_LIMIT { 0.0 } else { tall };
+        let beside = (reach + wide, reach.max(tall / 2.0), reach.max(tall / 2.0));
+        let stacked = (reach.max(wide * 0.42), reach + above, reach + tall);
+        for (side, top, bottom) in [beside, stacked].into_iter().skip(usize::from(count > RING_LIMIT)) {
+            let (free_x, free_y) = (width - 2.0 * side, height - top - bottom);
+            let (mut x, mut y) = (free_x.max(0.0), free_y.max(0.0));
+            if count <= 2 {
+                (x, y) = (x.min(need.radius * 5.0 + 60.0), y.min(need.radius * 5.0 + 60.0));
+            } else if count <= RING_LIMIT {
+                (x, y) = (x.min(y * 1.45 + (260.0 - y).max(0.0) * 1.5), y.min(x * 1.3 + 40.0));
+            }
+            let middle = inside.center().moved(0.0, (top - bottom) / 2.0);
+            let places: Vec<Point> = unit.iter().map(|at| middle.moved(at.x * x, at.y * y)).collect();
+            let apart = (need.radius * 3.2).max(need.radius * 2.0 + 40.0 + (tall - 20.0).max(0.0));
+            // A box without room for one node and its words is too small, however few nodes it holds.
+            let fits = (width / (2.0 * side)).min(height / (top + bottom));
+            let ease = (closest(&places) / apart).min(if fits < 1.0 { fits } else { 3.0 });
+            if ease > best.ease + 0.03 || best.places.is_empty() {
+                (best.places, best.ease) = (places, ease);
+            }
+        }
+    }
+    best
+}
+
+/// A ring, or rows for a large group, stretched to a square of side 1 around the origin. Also its extent before that.
+fn pattern(count: usize, turn: f64, aspect: f64) -> (Vec<Point>, Point) {
+    let columns = ((count as f64 * aspect * 1.2).sqrt().round() as usize).max(1);
+    let place = |index: usize| {
+        if count > RING_LIMIT {
+            return Point::new((index % columns) as f64, (index / columns) as f64);
+        }
+        let angle = turn - FRAC_PI_2 + TAU * index as f64 / count as f64;
+        Point::new(cos(angle), sin(angle))
+    };
+    let places: Vec<Point> = (0..count).map(place).collect();
+    let around = places.iter().map(|at| Bounds::new(*at, 0.0, 0.0)).reduce(Bounds::with).unwrap_or_default();
+    let (middle, extent) = (around.center(), around.to.moved(-around.from.x, -around.from.y));
+    let unit = |at: &Point| Point::new((at.x - middle.x) / extent.x.max(0.01), (at.y - middle.y) / extent.y.max(0.01));
+    (places.iter().map(unit).collect(), extent)
+}
+
+/// The smallest distance between two nodes.
+fn closest(places: &[Point]) -> f64 {
+    let pairs = places.iter().enumerate().flat_map(|(index, a)| places[index + 1..].iter().map(|b| a.distance(*b)));
+    pairs.fold(f64::INFINITY, f64::min)
+}

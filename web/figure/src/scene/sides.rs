@@ -1,0 +1,129 @@
+//! Which sides does a partition have, and does each hold a quorum?
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::few;
+use quorumscope_core::quorum::{Byzantine, majority};
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::view::{Liveness, NodeView, View};
+
+/// The rules that, while off, make a quorum one vote smaller.
+const QUORUM_RULES: [Rule; 4] = [Rule::MajorityQuorum, Rule::PbftQuorum, Rule::HotStuffQuorum, Rule::HybridQuorum];
+
+/// Whether a scenario runs with quorums that are one vote too small.
+#[must_use]
+pub fn is_weakened(scenario: &Scenario) -> bool {
+    scenario.rules_off.iter().any(|rule| QUORUM_RULES.contains(rule))
+}
+
+/// The groups into which these cuts split a view's nodes: nodes that hear each other, perhaps through others or in one
+/// direction alone. One group means that there is no partition.
+#[must_use]
+pub fn groups(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
+    let is_cut = |from, to| cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
+    let mut left: Vec<NodeId> = view.nodes.keys().copied().collect();
+    let mut groups = Vec::new();
+    while !left.is_empty() {
+        let mut group = vec![left.remove(0)];
+        let mut reached = 0;
+        while let Some(member) = group.get(reached).copied() {
+            reached += 1;
+            group.extend(left.extract_if(.., |other| !is_cut(member, *other) || !is_cut(*other, member)));
+        }
+        few::sort(&mut group, |a, b| a < b);
+        groups.push(group);
+    }
+    groups
+}
+
+/// What a side can do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// Its voters that run, out of all voters: `3 of 5`.
+    pub count: String,
+    /// The consequence: `a majority`.
+    pub words: &'static str,
+    /// Whether they are enough.
+    pub enough: bool,
+}
+
+/// Counts the votes of a side, in the configuration of its leader, or else of its newest log. The other side may
+/// believe in another one.
+#[must_use]
+pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> Verdict {
+    let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
+    let rank = |node: &&NodeView| {
+        let up = node.liveness == Liveness::Up;
+        (up, (up && view.leads(node)).then_some(node.status.term), node.term_at(node.last_index()), node.last_index())
+    };
+    let members = nodes().max_by_key(rank).map(|node| view.members_at(node)).unwrap_or_default();
+    let votes = |id: &&NodeId| {
+        side.contains(id)
+            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.has_no_say(node))
+    };
+    let have = |voters: &[NodeId]| voters.iter().filter(votes).count() as u32;
+    let needed = |voters: &[NodeId], weakened: bool| match view.may_lie() {
+        true => Byzantine::of(voters, weakened).needed(),
+        false => (majority(voters.len() as u32) - u32::from(weakened)).max(1),
+    };
+    let (new, old) = (&members.voters[..], &members.outgoing[..]);
+    let holds = |weakened| have(new) >= needed(new, weakened) && (old.is_empty() || have(old) >= needed(old, weakened));
+    let mut count = format!("{} of {}", have(new), new.len());
+    if members.is_joint() {
+        count = format!("{} of {} old, {count} new", have(old), old.len());
+    } else if side.iter().any(|id| members.is_voter(*id) && !votes(&id)) {
+        count += " can vote";
+    } else if view.nodes.len() != new.len() {
+        count += " voters";
+    }
+    let words = match (holds(false), view.may_lie() || members.is_joint()) {
+        (true, true) => "a quorum",
+        (true, false) => "a majority",
+        (false, _) if holds(weakened) => "enough, rule off",
+        (false, true) => "no quorum",
+        (false, false) => "no majority",
+    };
+    Verdict { count, words, enough: holds(weakened) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Figure, Options, Script, read_time};
+
+    /// What a side says at a time of a run.
+    fn says(source: &str, at: &str, side: &[u32]) -> String {
+        let mut figure = Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source);
+        let (at, weakened) = (read_time(at).expect(at), is_weakened(&figure.script().scenario));
+        while !figure.prepare(at) {}
+        let side: Vec<NodeId> = side.iter().copied().map(NodeId).collect();
+        let Verdict { count, words, .. } = verdict(figure.view(at), &side, weakened);
+        format!("{count}: {words}")
+    }
+
+    #[test]
+    fn a_side_counts_the_voters_that_run_against_the_quorum_of_its_protocol() {
+        let crash = "[[step]]\nat = '1ms'\ncrash = 'n1'";
+        for (source, side, expected) in [
+            ("nodes = 5", &[1, 3, 5][..], "3 of 5: a majority"),
+            ("nodes = 4", &[1, 2], "2 of 4: no majority"),
+            (crash, &[1, 2, 3], "2 of 5 can vote: no majority"),
+            ("protocol = 'pbft'\nnodes = 7", &[1, 2, 3, 4], "4 of 7: no quorum"),
+            ("protocol = 'hotstuff'\nnodes = 4", &[1, 2, 4], "3 of 4: a quorum"),
+            ("[rules]\n'raft.majority-quorum' = false", &[1, 2], "2 of 5: enough, rule off"),
+        ] {
+            assert_eq!(says(source, "5ms", side), expected);
+        }
+    }
+
+    #[test]
+    fn a_joint_configuration_needs_both_halves_and_a_learner_counts_for_nothing() {
+        let joint = crate::scenarios::by_name("Joint consensus").expect("it is built in").toml;
+        assert_eq!(says(joint, "1490ms", &[2, 4, 5]), "1 of 3 voters: no majority");
+        assert_eq!(says(joint, "1500ms", &[2, 4, 5]), "1 of 3 old, 3 of 3 new: no quorum");
+        assert_eq!(says(joint, "1500ms", &[1, 2, 4]), "2 of 3 old, 2 of 3 new: a quorum");
+    }
+}

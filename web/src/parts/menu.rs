@@ -1,0 +1,89 @@
+//! The menu beside the selected node.
+//!
+//! It has the actions that are used most; the inspector has all. Where its words have no room, it is a row of icons.
+
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
+use quorumscope_figure::draw::cluster::Cluster;
+use quorumscope_lab::view::{Liveness, View};
+use yew::prelude::*;
+
+use super::icons::{Icon, glyph};
+use crate::model::Action;
+use crate::parts::emits;
+use crate::scene::sides::groups;
+use crate::shared::Shared;
+use crate::source::Offers;
+use crate::words::{act, stage as words};
+
+/// The props of the menu.
+#[derive(PartialEq)]
+pub struct Props {
+    /// The view at the cursor.
+    pub view: Shared<View>,
+    /// The picture that it stands in.
+    pub cluster: Shared<Cluster>,
+    /// The selected node.
+    pub node: NodeId,
+    /// The source's capabilities.
+    pub offers: Offers,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// A button: its icon, its text, its name for tests, and its command.
+type Item = (Icon, &'static str, &'static str, Command);
+
+/// The width and height of a menu of so many buttons, as a list and as a row of icons.
+#[must_use]
+pub fn sizes(count: usize, letters: f64) -> [(f64, f64); 2] {
+    [(letters * 7.4 + 46.0, 28.0 * count as f64 + 8.0), (32.0 * count as f64 + 6.0, 38.0)]
+}
+
+/// Nothing if the node has no action.
+pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
+    let (items, letters) = (items(view, *node, *offers), cluster.layout.space.letters);
+    let sizes = sizes(items.len(), letters);
+    let Some((form, bounds)) = cluster.menu(*node, &sizes).filter(|_| !items.is_empty()) else {
+        return Html::default();
+    };
+    let (at, (width, height)) = (bounds.from, sizes[form]);
+    let style =
+        format!("left:{:.0}px;top:{:.0}px;width:{width:.0}px;height:{height:.0}px;font-size:{letters}px", at.x, at.y);
+    let button = |(icon, text, test, command): Item| {
+        html! {
+            <button title={text} aria-label={text} data-testid={test} onclick={emits(on, Action::Act(command))}>{ glyph(icon) }<span>{ text }</span></button>
+        }
+    };
+    html! {
+        <div class={classes!("node-menu", (form > 0).then_some("icons"))} {style} role="group" aria-label={words::actions(*node)} data-testid="node-menu">
+            { for items.into_iter().map(button) }
+        </div>
+    }
+}
+
+fn items(view: &View, id: NodeId, offers: Offers) -> Vec<Item> {
+    let crash = (offers.crash, (Icon::Close, act::CRASH, "menu-crash", Command::Crash(id)));
+    let mut items = match view.nodes.get(&id).map(|node| node.liveness) {
+        Some(Liveness::Up) => vec![
+            crash,
+            (offers.pause, (Icon::Pause, act::PAUSE, "menu-pause", Command::Pause(id))),
+            (offers.pause, (Icon::Timer, act::TIMEOUT, "menu-timeout", Command::Timeout(id))),
+        ],
+        Some(Liveness::Paused) => vec![crash, (true, (Icon::Play, act::RESUME, "menu-resume", Command::Resume(id)))],
+        Some(Liveness::Down | Liveness::Crashed | Liveness::Broken) => {
+            vec![(offers.crash, (Icon::Redo, act::RESTART, "menu-restart", Command::Restart(id)))]
+        }
+        None => return Vec::new(),
+    };
+    let mut sides = groups(view, &view.cut);
+    let is_alone = sides.contains(&vec![id]);
+    sides.iter_mut().for_each(|side| side.retain(|other| *other != id));
+    sides.push(vec![id]);
+    let network = match is_alone {
+        true => (Icon::Heal, act::HEAL, "menu-heal", Command::Heal),
+        false => (Icon::Split, act::PARTITION, "menu-partition", Command::Partition(sides)),
+    };
+    items.push((offers.network && view.nodes.len() > 1, network));
+    items.into_iter().filter(|(offered, _)| *offered).map(|(_, item)| item).collect()
+}

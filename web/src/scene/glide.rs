@@ -1,0 +1,106 @@
+//! The cluster on the stage from one render to the next.
+//!
+//! Where the nodes rest is a function of the view. When the sides of a partition change, the nodes glide there in real
+//! time, so that it looks the same in playback, after a step, after an action by hand and on a live cluster.
+
+use quorumscope_figure::draw::cluster::{Cluster, Details};
+use quorumscope_lab::view::View;
+
+use super::layout::{Cast, GLIDE_MS, Layout, Space};
+use super::motion::Pace;
+use crate::shared::Shared;
+
+/// All that decides how the cluster rests.
+#[derive(Clone, PartialEq)]
+pub struct Wanted {
+    /// The view at the cursor.
+    pub view: Shared<View>,
+    /// The room.
+    pub space: Space,
+    /// What the picture shows.
+    pub details: Details,
+    /// Whether quorums are one vote too small.
+    pub weakened: bool,
+}
+
+/// What the last render has computed.
+#[derive(Default)]
+pub struct Glide {
+    shown: Option<(Wanted, Shared<Cluster>)>,
+    goal: Option<(Cast, Layout)>,
+    /// The layout that the nodes have left, and when, in milliseconds.
+    left: Option<(Layout, f64)>,
+}
+
+impl Glide {
+    /// The cluster at a real time in milliseconds. It stays the same value while nothing changes.
+    pub fn cluster(&mut self, wanted: Wanted, pace: Pace, now: f64) -> Shared<Cluster> {
+        if let Some((_, cluster)) = self.shown.as_ref().filter(|(shown, _)| *shown == wanted && self.left.is_none()) {
+            return cluster.clone();
+        }
+        let (cast, space) = (wanted.details.cast(&wanted.view), wanted.space);
+        let goal = match self.goal.take() {
+            Some((before, goal)) if before == cast && goal.space == space => goal,
+            before => {
+                let count = |cast: &Cast| cast.groups.iter().map(Vec::len).sum::<usize>();
+                let regrouped =
+                    before.is_some_and(|(before, _)| before.groups != cast.groups && count(&before) == count(&cast));
+                let shown =
+                    self.shown.as_ref().filter(|(shown, _)| regrouped && pace == Pace::Smooth && shown.space == space);
+                self.left = shown.map(|(_, cluster)| (cluster.layout.clone(), now));
+                Layout::new(space, &cast)
+            }
+        };
+        self.left = self.left.take().filter(|(_, since)| now - since < GLIDE_MS);
+        let layout = match &self.left {
+            Some((earlier, since)) => goal.coming_from(earlier, (now - since) / GLIDE_MS),
+            None => goal.clone(),
+        };
+        let cluster = Shared::new(Cluster::new(&wanted.view, layout, wanted.details, wanted.weakened));
+        (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
+        cluster
+    }
+
+    /// Whether it needs another frame.
+    #[must_use]
+    pub fn is_moving(&self) -> bool {
+        self.left.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::record::Endpoint;
+    use quorumscope_core::types::NodeId;
+    use quorumscope_lab::view::NodeView;
+
+    use super::*;
+    use crate::scene::layout::Size;
+
+    fn pair(cut: bool) -> Wanted {
+        let mut view = View::default();
+        for (node, other) in [(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))] {
+            view.nodes.insert(node, NodeView::default());
+            view.cut.extend(cut.then_some((Endpoint::Node(node), Endpoint::Node(other))));
+        }
+        Wanted { view: Shared::new(view), space: Size::default().into(), details: Details::default(), weakened: false }
+    }
+
+    #[test]
+    fn the_sides_glide_apart_while_the_run_stands_still_and_then_nothing_is_computed_again() {
+        let (mut glide, apart) = (Glide::default(), pair(true));
+        let first = glide.cluster(pair(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
+        assert_eq!(glide.cluster(apart.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
+        assert!(glide.is_moving());
+        let last = glide.cluster(apart.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
+        assert!(!glide.is_moving() && glide.cluster(apart.clone(), Pace::Smooth, 9e9) == last);
+        assert_eq!(last.layout, Glide::default().cluster(apart, Pace::Smooth, 0.0).layout);
+    }
+
+    #[test]
+    fn with_reduced_motion_the_sides_are_apart_at_once() {
+        let mut glide = Glide::default();
+        glide.cluster(pair(false), Pace::Steps, 0.0);
+        assert_eq!(glide.cluster(pair(true), Pace::Steps, 0.0).layout.settled, 1.0);
+    }
+}
