@@ -18,7 +18,7 @@ use crate::recording::{Event, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::GLIDE_MS;
 use crate::scene::motion::{Loss, Micros, Pace};
-use crate::scene::sides::{groups, is_weakened};
+use crate::scene::sides::{is_weakened, split};
 use crate::script::Script;
 use crate::speed::latency;
 
@@ -250,7 +250,7 @@ impl Figure {
             _ => None,
         });
         let view = timeline.view_at(position);
-        let outlook = Outlook { weakened, coming: change.map(|(cut, share)| (groups(view, &cut), share)) };
+        let outlook = Outlook { weakened, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
         Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window }
     }
 }

@@ -11,7 +11,7 @@ use yew::prelude::*;
 use super::icons::{Icon, glyph};
 use crate::model::Action;
 use crate::parts::emits;
-use crate::scene::sides::groups;
+use crate::scene::ring::groups;
 use crate::shared::Shared;
 use crate::source::Offers;
 use crate::words::{act, stage as words};
@@ -76,7 +76,7 @@ fn items(view: &View, id: NodeId, offers: Offers) -> Vec<Item> {
         }
         None => return Vec::new(),
     };
-    let mut sides = groups(view, &view.cut);
+    let mut sides = groups(view);
     let is_alone = sides.contains(&vec![id]);
     sides.iter_mut().for_each(|side| side.retain(|other| *other != id));
     sides.push(vec![id]);

@@ -3,6 +3,8 @@
 //! Pure geometry, which the components under `parts` draw. Most of it is shared with figures.
 
 pub mod board;
+#[cfg(test)]
+mod geometry_tests;
 pub mod glide;
 pub mod room;
 

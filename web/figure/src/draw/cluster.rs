@@ -68,7 +68,7 @@ impl Details {
     pub fn cast(self, view: &View) -> Cast {
         let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
         Cast {
-            groups: sides::groups(view, &view.cut),
+            groups: ring::groups(view),
             clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
             lines: 1 + notes + usize::from(self.values),
         }

@@ -4,12 +4,11 @@ use super::svg::{Sprite, sprites};
 use super::theme::Theme;
 use crate::scene::geometry::Point;
 use crate::shape::Shape;
-pub(super) use crate::shape::{Font, Layer, Motion, Paint, fill, font, stroke, tint};
+pub(super) use crate::shape::{Layer, Motion, Paint, fill, font, stroke, tint};
 
 pub(super) struct Pen {
     theme: Theme,
     drawn: Vec<Shape>,
-    open: Vec<(Shape, Vec<Shape>)>,
     /// The upper edge of the panel that is being drawn.
     pub top: f64,
     pub sprites: Vec<Sprite>,
@@ -17,7 +16,7 @@ pub(super) struct Pen {
 
 impl Pen {
     pub fn new(theme: Theme) -> Self {
-        Self { theme, drawn: Vec::new(), open: Vec::new(), top: 0.0, sprites: Vec::new() }
+        Self { theme, drawn: Vec::new(), top: 0.0, sprites: Vec::new() }
     }
 
     /// Adds the shapes of a panel.
@@ -32,22 +31,6 @@ impl Pen {
     pub fn sprite(&mut self, layer: Layer, key: (u64, u32), motion: Motion) {
         let group = Shape::group(core::mem::take(&mut self.drawn));
         self.shapes(vec![group.on(layer).moving(motion).key(format!("{}/{}", key.0, key.1))]);
-    }
-
-    pub fn open(&mut self, group: Shape) {
-        self.open.push((group, core::mem::take(&mut self.drawn)));
-    }
-
-    pub fn open_at(&mut self, at: Point, scale: f64) {
-        self.open(Shape::placed(at, scale, Vec::new()));
-    }
-
-    pub fn close(&mut self) {
-        let Some((mut group, outer)) = self.open.pop() else { return };
-        if let crate::shape::Form::Group { shapes, .. } = &mut group.form {
-            *shapes = core::mem::replace(&mut self.drawn, outer);
-        }
-        self.drawn.push(group);
     }
 
     pub fn add(&mut self, shape: Shape) {

@@ -16,7 +16,7 @@ use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
-use super::sides::groups;
+use super::sides::split;
 
 /// The number of hues that terms cycle through. The term's number is always shown too.
 pub const HUES: u64 = 6;
@@ -221,7 +221,7 @@ pub enum LaneState {
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let runs =
         |id: &NodeId| view.nodes.get(id).is_some_and(|node| matches!(node.liveness, Liveness::Up | Liveness::Paused));
-    let groups = groups(view, &view.cut);
+    let groups = groups(view);
     let together = |a: &NodeId, b: &NodeId| groups.iter().any(|group| group.contains(a) && group.contains(b));
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
@@ -244,6 +244,12 @@ pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
 #[must_use]
 pub fn is_cut(view: &View, from: NodeId, to: NodeId) -> bool {
     view.cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)))
+}
+
+/// The sides of a view's partition, or all its nodes as one group.
+#[must_use]
+pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
+    split(view, &view.cut)
 }
 
 /// The liveness as a name, for assistive technology and tests.
@@ -320,11 +326,11 @@ mod tests {
     fn a_partition_shows_its_groups_and_a_one_way_cut_does_not_split() {
         let mut view = view(3);
         cut(&mut view, 1, 2);
-        assert_eq!(groups(&view, &view.cut).len(), 1);
+        assert_eq!(groups(&view).len(), 1);
         cut(&mut view, 2, 1);
         cut(&mut view, 1, 3);
         cut(&mut view, 3, 1);
-        assert_eq!(groups(&view, &view.cut), [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
+        assert_eq!(groups(&view), [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub fn is_weakened(scenario: &Scenario) -> bool {
 /// The groups into which these cuts split a view's nodes: nodes that hear each other, perhaps through others or in one
 /// direction alone. One group means that there is no partition.
 #[must_use]
-pub fn groups(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
+pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
     let is_cut = |from, to| cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
     let mut left: Vec<NodeId> = view.nodes.keys().copied().collect();
     let mut groups = Vec::new();
