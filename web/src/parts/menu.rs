@@ -70,7 +70,7 @@ fn items(view: &View, id: NodeId, offers: Offers) -> Vec<Item> {
             (offers.pause, (Icon::Pause, act::PAUSE, "menu-pause", Command::Pause(id))),
             (offers.pause, (Icon::Timer, act::TIMEOUT, "menu-timeout", Command::Timeout(id))),
         ],
-        Some(Liveness::Paused) => vec![crash, (true, (Icon::Play, act::RESUME, "menu-resume", Command::Resume(id)))],
+        Some(Liveness::Paused) => vec![crash, (true, (Icon::Resume, act::RESUME, "menu-resume", Command::Resume(id)))],
         Some(Liveness::Down | Liveness::Crashed | Liveness::Broken) => {
             vec![(offers.crash, (Icon::Redo, act::RESTART, "menu-restart", Command::Restart(id)))]
         }

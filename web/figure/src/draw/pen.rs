@@ -4,7 +4,7 @@ use super::svg::{Sprite, sprites};
 use super::theme::Theme;
 use crate::scene::geometry::Point;
 use crate::shape::Shape;
-pub(super) use crate::shape::{Layer, Motion, Paint, fill, font, stroke, tint};
+pub(super) use crate::shape::{Font, Layer, Motion, Paint, fill, font, stroke, tint};
 
 pub(super) struct Pen {
     theme: Theme,
