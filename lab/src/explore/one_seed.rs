@@ -116,8 +116,34 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     })
 }
 
+/// The first violation of `property` in a scenario's run.
+///
+/// [`explore`] checks linearizability at the end of a run. Here that violation has the time of the first answer that no
+/// order explains.
+#[must_use]
+pub fn violation_of(scenario: &Scenario, property: &str) -> Option<Violation> {
+    let mut found = explore(scenario).ok()?.violations.into_iter().find(|found| found.property == property)?;
+    if property != property::LINEARIZABILITY {
+        return Some(found);
+    }
+    // Every prefix of a linearizable history is linearizable, so a binary search finds the moment.
+    let mut before = Run::new(scenario).ok()?;
+    before.set_recording(false);
+    let mut fine = Time(0);
+    while fine.0 + 1 < found.at.0 {
+        let (mut run, at) = (before.clone(), Time(fine.0.midpoint(found.at.0)));
+        run.run_until(at);
+        match linearizable::check(run.simulation().history(), LINEARIZABILITY_BUDGET) {
+            Verdict::NotLinearizable(detail) => (found.at, found.detail) = (at, detail),
+            Verdict::Linearizable => (before, fine) = (run, at),
+            Verdict::Undecided => break,
+        }
+    }
+    Some(found)
+}
+
 /// A scenario with a step that cannot be carried out.
-const UNPLAYABLE: &str = "steps can be carried out";
+pub const UNPLAYABLE: &str = "steps can be carried out";
 
 #[cfg(test)]
 mod tests {

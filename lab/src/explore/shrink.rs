@@ -7,7 +7,7 @@
 
 use quorumscope_core::types::Time;
 
-use super::one_seed::explore;
+use super::one_seed::{explore, violation_of};
 use crate::check::property;
 use crate::scenario::Scenario;
 use crate::sim::ActiveFaults;
@@ -27,133 +27,151 @@ pub struct Shrunk {
 /// Shortens a scenario that breaks `property`.
 #[must_use]
 pub fn shrink(scenario: &Scenario, property: &str) -> Shrunk {
-    let of_progress = [property::LIVENESS, property::SOMEBODY_ASKS].contains(&property);
-    let in_calm = if of_progress { explore(scenario).ok().and_then(|outcome| outcome.in_calm) } else { None };
-    let mut search = Search { best: scenario.clone(), property, in_calm, runs: 0 };
-    loop {
-        let before = search.best.clone();
-        search.cut_tail();
-        search.drop_runs_of_steps();
-        search.drop_pairs_of_steps();
-        search.fewer_clients();
-        search.calmer_network();
-        if search.best == before || search.runs >= MAX_RUNS {
-            break;
-        }
-    }
-    Shrunk { scenario: search.best, runs: search.runs }
+    let mut shrinking = Shrinking::new(scenario, property);
+    while shrinking.step() {}
+    Shrunk { scenario: shrinking.best, runs: shrinking.runs }
 }
 
-struct Search<'a> {
+/// A shrink in progress. The caller may pause or stop after each step.
+#[derive(Clone, Debug)]
+pub struct Shrinking {
     best: Scenario,
-    property: &'a str,
+    property: String,
     /// For a liveness failure: the faults that may remain active.
     in_calm: Option<ActiveFaults>,
+    next: Attempt,
+    /// Whether the current round has shortened the scenario.
+    improved: bool,
     runs: u32,
+    events: u64,
 }
 
-impl Search<'_> {
-    /// Accepts the candidate if it breaks the same property.
-    fn takes(&mut self, candidate: Scenario) -> bool {
-        if self.runs >= MAX_RUNS || candidate == self.best {
+/// The candidates of one round, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    /// End the run at the violation.
+    Tail,
+    /// Drop adjacent steps.
+    Steps { start: usize, length: usize },
+    /// Drop two steps.
+    Pair(usize, usize),
+    /// Drop this client.
+    Client(usize),
+    /// Halve the operations of this client.
+    Operations(usize),
+    /// Lose no messages.
+    Loss,
+    /// Duplicate no messages.
+    Duplicates,
+    /// Nothing is left to try.
+    Done,
+}
+
+impl Shrinking {
+    /// Begins to shorten a scenario that breaks `property`.
+    #[must_use]
+    pub fn new(scenario: &Scenario, property: &str) -> Self {
+        let of_progress = [property::LIVENESS, property::SOMEBODY_ASKS].contains(&property);
+        let in_calm = if of_progress { explore(scenario).ok().and_then(|outcome| outcome.in_calm) } else { None };
+        let (best, property) = (scenario.clone(), property.into());
+        Self { best, property, in_calm, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
+    }
+
+    /// The shortest scenario so far. It breaks the property.
+    #[must_use]
+    pub fn best(&self) -> &Scenario {
+        &self.best
+    }
+
+    /// The property that every candidate has to break.
+    #[must_use]
+    pub fn property(&self) -> &str {
+        &self.property
+    }
+
+    /// The number of events in all candidates so far: a measure of work that is the same on every machine.
+    #[must_use]
+    pub fn events(&self) -> u64 {
+        self.events
+    }
+
+    /// Tries at most one candidate. Returns false once nothing is left to try.
+    pub fn step(&mut self) -> bool {
+        let (steps, clients) = (self.best.steps.len(), self.best.clients.len());
+        self.next = match self.next {
+            _ if self.runs >= MAX_RUNS => Attempt::Done,
+            Attempt::Tail => {
+                self.cut_tail();
+                Attempt::Steps { start: 0, length: self.best.steps.len() }
+            }
+            Attempt::Steps { length: 0, .. } => Attempt::Pair(0, 1),
+            Attempt::Steps { start, length } if start >= steps => Attempt::Steps { start: 0, length: length / 2 },
+            Attempt::Steps { start, length } => {
+                let dropped = self.takes(&|candidate| _ = candidate.steps.drain(start..steps.min(start + length)));
+                Attempt::Steps { start: if dropped { start } else { start + length }, length }
+            }
+            Attempt::Pair(first, _) if first >= steps => Attempt::Client(0),
+            Attempt::Pair(first, second) if second >= steps => Attempt::Pair(first + 1, first + 2),
+            Attempt::Pair(first, second) => {
+                let dropped = self.takes(&|candidate| {
+                    candidate.steps.remove(second);
+                    candidate.steps.remove(first);
+                });
+                Attempt::Pair(first, if dropped { second } else { second + 1 })
+            }
+            Attempt::Client(place) if place >= clients => Attempt::Loss,
+            Attempt::Client(place) => {
+                let dropped = clients > 1 && self.takes(&|candidate| _ = candidate.clients.remove(place));
+                if dropped { Attempt::Client(place) } else { Attempt::Operations(place) }
+            }
+            Attempt::Operations(place) => {
+                let halved = self.takes(&|candidate| {
+                    if let Some(workload) = candidate.clients.get_mut(place).and_then(|it| it.workload.as_mut()) {
+                        workload.operations /= 2;
+                    }
+                });
+                if halved { Attempt::Operations(place) } else { Attempt::Client(place + 1) }
+            }
+            Attempt::Loss => {
+                self.takes(&|candidate| candidate.network.drop_ppm = 0);
+                Attempt::Duplicates
+            }
+            Attempt::Duplicates => {
+                self.takes(&|candidate| candidate.network.duplicate_ppm = 0);
+                if core::mem::take(&mut self.improved) { Attempt::Tail } else { Attempt::Done }
+            }
+            Attempt::Done => Attempt::Done,
+        };
+        self.next != Attempt::Done
+    }
+
+    /// Accepts a change if the scenario still breaks the same property.
+    fn takes(&mut self, change: &dyn Fn(&mut Scenario)) -> bool {
+        let mut candidate = self.best.clone();
+        change(&mut candidate);
+        if candidate == self.best {
             return false;
         }
         self.runs += 1;
-        let counts = explore(&candidate).is_ok_and(|outcome| {
-            let stands = outcome.in_calm.zip(self.in_calm);
-            outcome.breaks(self.property) && stands.is_none_or(|(found, may)| found.is_within(&may))
-        });
+        let Ok(outcome) = explore(&candidate) else { return false };
+        self.events += outcome.events;
+        let stands = outcome.in_calm.zip(self.in_calm);
+        let counts = outcome.breaks(&self.property) && stands.is_none_or(|(found, may)| found.is_within(&may));
         if counts {
-            self.best = candidate;
+            (self.best, self.improved) = (candidate, true);
         }
         counts
     }
 
-    /// Ends the run right after the violation, unless the property is checked at the end of the run.
+    /// Ends the run right after the violation. A lack of progress has no such moment.
     fn cut_tail(&mut self) {
-        if [property::LIVENESS, property::SOMEBODY_ASKS, property::LINEARIZABILITY].contains(&self.property) {
+        if [property::LIVENESS, property::SOMEBODY_ASKS].contains(&self.property.as_str()) {
             return;
         }
-        let Ok(outcome) = explore(&self.best) else { return };
-        let Some(found) = outcome.violations.iter().find(|found| found.property == self.property) else { return };
+        let Some(found) = violation_of(&self.best, &self.property) else { return };
         let until = Time(found.at.0.saturating_add(1));
         if until < self.best.until {
-            let mut candidate = self.best.clone();
-            candidate.end_at(until);
-            self.takes(candidate);
-        }
-    }
-
-    fn drop_runs_of_steps(&mut self) {
-        let mut length = self.best.steps.len();
-        while length > 0 {
-            let mut start = 0;
-            while start < self.best.steps.len() {
-                let mut candidate = self.best.clone();
-                let end = (start + length).min(candidate.steps.len());
-                candidate.steps.drain(start..end);
-                if !self.takes(candidate) {
-                    start += length;
-                }
-            }
-            length /= 2;
-        }
-    }
-
-    fn drop_pairs_of_steps(&mut self) {
-        let mut first = 0;
-        while first < self.best.steps.len() {
-            let mut second = first + 1;
-            while second < self.best.steps.len() {
-                let mut candidate = self.best.clone();
-                candidate.steps.remove(second);
-                candidate.steps.remove(first);
-                if !self.takes(candidate) {
-                    second += 1;
-                }
-            }
-            first += 1;
-        }
-    }
-
-    fn fewer_clients(&mut self) {
-        let mut place = 0;
-        while place < self.best.clients.len() {
-            if self.best.clients.len() > 1 {
-                let mut candidate = self.best.clone();
-                candidate.clients.remove(place);
-                if self.takes(candidate) {
-                    continue;
-                }
-            }
-            self.fewer_operations(place);
-            place += 1;
-        }
-    }
-
-    /// Halves a client's operations as long as that works.
-    fn fewer_operations(&mut self, place: usize) {
-        loop {
-            let mut candidate = self.best.clone();
-            let Some(client) = candidate.clients.get_mut(place) else { return };
-            let Some(workload) = client.workload.as_mut().filter(|workload| workload.operations > 0) else { return };
-            workload.operations /= 2;
-            if !self.takes(candidate) {
-                return;
-            }
-        }
-    }
-
-    fn calmer_network(&mut self) {
-        for quiet in [(true, false), (false, true)] {
-            let mut candidate = self.best.clone();
-            if quiet.0 {
-                candidate.network.drop_ppm = 0;
-            }
-            if quiet.1 {
-                candidate.network.duplicate_ppm = 0;
-            }
-            self.takes(candidate);
+            self.takes(&|candidate| candidate.end_at(until));
         }
     }
 }
@@ -176,6 +194,17 @@ mod tests {
         assert!(explore(&shrunk).expect("it can run").breaks(&finding.property));
         assert!(shrunk.steps.len() < scenario.steps.len() / 2, "{}", shrunk.to_toml());
         assert!(shrunk.until < scenario.until);
+    }
+
+    #[test]
+    fn a_run_that_is_not_linearizable_ends_with_the_answer_that_makes_it_so() {
+        let witness = include_str!("../../../tests/scenarios/witness/exactly-once.toml");
+        let scenario = Scenario::from_toml(witness).expect("a scenario");
+        let mut shrunk = shrink(&scenario, property::LINEARIZABILITY).scenario;
+        assert!(shrunk.until < scenario.until);
+        assert!(explore(&shrunk).expect("it can run").breaks(property::LINEARIZABILITY));
+        shrunk.end_at(Time(shrunk.until.0 - 2));
+        assert!(!explore(&shrunk).expect("it can run").breaks(property::LINEARIZABILITY));
     }
 
     #[test]

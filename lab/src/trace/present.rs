@@ -51,6 +51,8 @@ pub struct Presentation {
     pub(crate) sections: Sections,
     /// The principle behind a commit.
     pub(crate) commit: Basis,
+    /// The switchable rules behind it.
+    pub(crate) commit_rules: &'static [Rule],
     /// Why an entry loses to another one at its index.
     pub(crate) conflict: Basis,
     /// The sentence for the instant of a commit, with `{index}` or `{entry}`.
@@ -107,6 +109,7 @@ impl Presentation {
         new_disk: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
         commit: Basis("", ""),
+        commit_rules: &[],
         conflict: Basis("", ""),
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",

@@ -62,3 +62,20 @@ pub fn open_snippets(scenario: &str, at_us: u64, panels: &str) {
     // A browser that blocks the tab tells the user itself.
     let _ = window().map(|window| window.open_with_url(&address));
 }
+
+#[wasm_bindgen]
+extern "C" {
+    type Response;
+    #[wasm_bindgen(catch, js_name = fetch)]
+    async fn request(address: &str) -> Result<JsValue, JsValue>;
+    #[wasm_bindgen(method, getter)]
+    fn ok(this: &Response) -> bool;
+    #[wasm_bindgen(method, catch, js_name = text)]
+    async fn body(this: &Response) -> Result<JsValue, JsValue>;
+}
+
+/// The text of one of the page's own files; `None` if the server does not deliver it.
+pub async fn fetch(address: &str) -> Option<String> {
+    let response: Response = request(address).await.ok()?.unchecked_into();
+    if response.ok() { response.body().await.ok()?.as_string() } else { None }
+}

@@ -13,6 +13,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     rotates: true,
     durable: (DURABLE, &[Rule::HotStuffPersistBeforeVote]),
     commit: describe::COMMIT,
+    commit_rules: &[Rule::HotStuffQuorum, Rule::HotStuffConsecutiveViews],
     board: Some(("Blocks", board::tree)),
     ..shared::BASE
 };

@@ -28,6 +28,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     change_waits: Some("It waits while the leader's threat is medium or above, and while PBFT orders requests."),
     leaderless,
     durable: (DURABLE, &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop]),
+    commit_rules: &[Rule::HybridQuorum, Rule::HybridTwoRounds],
     board: Some(("Votes", board::grids)),
     threat,
     role_cause,

@@ -27,6 +27,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ),
     sections: Sections { network: "Paxos §2.1", clients: "Paxos §3", retries: "Paxos §3", snapshots: SNAPSHOT.1 },
     commit: CHOSEN,
+    commit_rules: &[Rule::PaxosCountOneBallot],
     conflict: ADOPT,
     decided: "Instance {index} is chosen: a majority has stored its value in one ballot.",
     decided_line: "instance {index} is chosen",

@@ -23,6 +23,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         &[Rule::PbftPersistBeforePrepare, Rule::PbftPersistBeforeCommit, Rule::PbftPersistBeforeViewChange],
     ),
     commit: describe::COMMITTED,
+    commit_rules: &[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared],
     board: Some(("Votes", board::grids)),
     subjects,
     ..shared::BASE

@@ -66,7 +66,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .says("{node} won the election of term {term} with {count}: {votes}.")
             .headline("{node} became leader in term {term} with {count}")
             .because(basis::MAJORITY)
-            .by(&[Rule::MajorityQuorum])
+            .by(&[Rule::MajorityQuorum, Rule::OneVotePerTerm])
             .shows("currentTerm", term)
             .shows("votes", votes)
             .role(RoleCause::Change)

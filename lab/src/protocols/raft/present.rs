@@ -19,6 +19,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         snapshots: basis::SNAPSHOT.1,
     },
     commit: basis::COMMIT,
+    commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
     conflict: Basis(basis::CONFLICT.0, basis::COMMIT.1),
     decided: "Entry {entry} is committed: a majority has it on disk, and every later leader will have it.",
     refuses_log,

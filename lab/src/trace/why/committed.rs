@@ -82,7 +82,11 @@ pub fn why_committed<'a>(
         }
         None => (protocol.why_uncommitted)(view, index, term, out.because(protocol.commit)),
     }
-    Some(out.to_explanation())
+    let mut answer = out.to_explanation();
+    if answer.rules.is_empty() && answer.principle == protocol.commit.0 {
+        answer.rules = protocol.commit_rules.iter().map(|rule| rule.name()).collect();
+    }
+    Some(answer)
 }
 
 /// The term of the entry committed at `index`, from the oracle or else from a node's commit index.

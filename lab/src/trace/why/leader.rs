@@ -58,10 +58,10 @@ pub fn why_changed<'a>(
     }
     let won = found.won?;
     let victory = describe(won, protocol.presentation(), &lookup, true);
-    let Explanation { sentence, principle, paper, .. } = victory.to_explanation();
+    let Explanation { sentence, principle, rules, paper, .. } = victory.to_explanation();
     let explanation = if let Some(Succession::Elected(how)) = victory.succession {
         let sentence = [found.by_election(before, now, protocol), victory.fill(how)].join(" ");
-        Explanation { sentence, principle, paper, ..Explanation::default() }
+        Explanation { sentence, principle, rules, paper, ..Explanation::default() }
     } else {
         let fate = found.fate.map(|fate| text!(fate, before) + ".");
         let gave_up = found.asked.map(|asked| explain(asked, protocol, &lookup).sentence);

@@ -1,0 +1,36 @@
+//! Connects the rules' switches and the search for a run that breaks to the page.
+
+use yew::prelude::*;
+
+use super::App;
+use crate::js;
+use crate::model::Action;
+use crate::model::breaking::{Breaking, Chore};
+use crate::parts::part::part;
+use crate::parts::rules::{self, StripProps, Switches};
+
+impl App {
+    /// The switches of the open run.
+    pub(super) fn switches(&self) -> Switches {
+        Switches { scenario: self.model.scenario.clone(), movable: self.model.has_switches(), on: self.on.clone() }
+    }
+
+    /// The strip below the stage, and the list of rules.
+    pub(super) fn rules_strip(&self) -> Html {
+        let (search, pin) = (self.model.hunt().cloned(), self.model.pin().cloned());
+        let reached = pin.as_ref().is_some_and(|pin| pin.found.at.0 as f64 <= self.model.cursor.time);
+        let props = StripProps { switches: self.switches(), search, pin, reached };
+        html! { <>{ part(props, rules::strip) }{ part(self.switches(), rules::list) }</> }
+    }
+
+    /// Starts a timer or a download for the search with this number.
+    pub(super) fn do_chore(&self, number: u32, chore: Chore) {
+        let on = self.on.reform(Action::Break);
+        match chore {
+            Chore::Wake(after_ms) => js::after(after_ms, move || on.emit(Breaking::Lasted(number, after_ms))),
+            Chore::Fetch(address) => wasm_bindgen_futures::spawn_local(async move {
+                on.emit(Breaking::Fetched(number, js::files::fetch(&address).await));
+            }),
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Opens and closes a `<dialog>`. The browser traps the focus in it, closes it on Escape, and gives the focus back.
+
+use wasm_bindgen::prelude::*;
+
+use super::find;
+
+#[wasm_bindgen]
+extern "C" {
+    type Dialog;
+    #[wasm_bindgen(method, catch, js_name = showModal)]
+    fn show_modal(this: &Dialog) -> Result<(), JsValue>;
+    #[wasm_bindgen(method)]
+    fn close(this: &Dialog);
+}
+
+/// Opens the dialog with this selector.
+pub fn open(selector: &str) {
+    // It fails only if the dialog is open already.
+    let _ = find(selector).map(|dialog| dialog.unchecked_into::<Dialog>().show_modal());
+}
+
+/// Closes it.
+pub fn close(selector: &str) {
+    if let Some(dialog) = find(selector) {
+        dialog.unchecked_into::<Dialog>().close();
+    }
+}

@@ -1,0 +1,197 @@
+//! Claims about switches and the search, with the real engine and the witnesses of the repository.
+
+use std::collections::VecDeque;
+use std::path::Path;
+
+use quorumscope_lab::check::property;
+use quorumscope_lab::scenario::ProtocolName;
+
+use super::*;
+use crate::link;
+use crate::model::Action;
+use crate::model::tests::Page;
+use crate::source::{Answer, Offers};
+use crate::{sweep, words};
+
+/// The surroundings of a search. A count of slices stands in for the clock.
+#[derive(Clone, Copy)]
+struct World {
+    /// The slices after which each timer fires.
+    slices: usize,
+    fetch: fn(&str) -> Option<String>,
+}
+
+const HURRIED: World = World { slices: 1, fetch: from_disk };
+const PATIENT: World = World { slices: 6, fetch: from_disk };
+
+fn from_disk(address: &str) -> Option<String> {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scenarios").join(address)).ok()
+}
+
+/// The laboratory as a link from the documentation opens it.
+fn without(rule: Rule) -> Page {
+    let opened = link::open(&format!("#without={}", rule.name())).expect("a link").expect("it opens");
+    let mut page = Page::open();
+    page.run(Action::Open { scenario: opened.scenario, at: None });
+    assert_eq!(page.model.scenario.off(), [rule]);
+    page
+}
+
+/// Runs an action and all that follows from it. Returns the sentences of the search.
+fn run(page: &mut Page, action: Breaking, world: World) -> Vec<String> {
+    let (mut actions, mut timers) = (VecDeque::from([Action::Break(action)]), VecDeque::new());
+    let (mut slices, mut told) = (0, Vec::new());
+    while let Some(action) = actions.pop_front() {
+        for effect in page.model.update(action) {
+            match effect {
+                Effect::Break(number, Chore::Wake(ms)) => timers.push_back(Breaking::Lasted(number, ms)),
+                Effect::Break(number, Chore::Fetch(address)) => {
+                    actions.push_back(Action::Break(Breaking::Fetched(number, (world.fetch)(&address))));
+                }
+                Effect::Ask(request) => {
+                    slices += 1;
+                    if slices % world.slices == 0 {
+                        actions.extend(timers.pop_front().map(Action::Break));
+                    }
+                    page.engine.handle(request, &mut |answer| actions.push_back(Action::Answered(answer)));
+                }
+                _ => {}
+            }
+        }
+        told.extend(page.model.hunt().map(words::rules::search));
+    }
+    told
+}
+
+/// Checks that the page plays a pinned run, and that this run breaks where the pin says.
+fn plays_its_pin(page: &mut Page, rule: Rule) -> Pin {
+    let name = rule.name();
+    let pin = page.model.pin().unwrap_or_else(|| panic!("{name}: {:?}", page.model.hunt())).clone();
+    let at = pin.found.at.0 as f64;
+    assert!(page.model.playing && page.model.cursor.time < at, "{name} plays towards its violation");
+    assert!(page.model.scenario.off().contains(&rule), "{name}");
+    assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
+    assert!(!words::rules::happens(&pin.found).contains("a check of the simulator"), "{name}: {pin:?}");
+    page.run(Action::Break(Breaking::Jump));
+    assert_eq!(page.model.cursor.time, at, "{name}");
+    assert_eq!(page.model.verdicts(), [Some(true)], "{name}: {:?}", *page.model.expectations);
+    pin
+}
+
+#[test]
+fn every_witness_plays_with_its_violation_pinned() {
+    for rule in Rule::ALL {
+        let file = format!("witness/{}.toml", rule.name().replace("raft.", "").replace("session.", "").replace('.', "-"));
+        assert_eq!(witness_address(rule), from_disk(&file).map(|_| file));
+    }
+    for rule in Rule::ALL.into_iter().filter(|rule| witness_address(*rule).is_some()).step_by(sweep::stride()) {
+        let mut page = without(rule);
+        run(&mut page, Breaking::Witness(rule), PATIENT);
+        assert_eq!(plays_its_pin(&mut page, rule).origin, Origin::Witness { runs: 0 });
+    }
+}
+
+#[test]
+fn with_any_rule_off_the_page_plays_a_run_that_breaks_or_says_that_there_is_no_witness() {
+    for rule in Rule::ALL.into_iter().step_by(if sweep::is_whole() { 1 } else { 59 }) {
+        let mut page = without(rule);
+        let told = run(&mut page, Breaking::Find, HURRIED);
+        if page.model.pin().is_none() && witness_address(rule).is_none() {
+            assert!(told.last().is_some_and(|told| told.contains("No witness exists")), "{told:?}");
+            continue;
+        }
+        let pin = plays_its_pin(&mut page, rule);
+        let is_witness = matches!(pin.origin, Origin::Witness { .. });
+        assert_eq!(words::rules::origin(&pin).contains("witness"), is_witness, "{}", rule.name());
+    }
+}
+
+#[test]
+fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
+    let mut page = without(Rule::UpToDateCheck);
+    let before = page.model.scenario.clone();
+    let told = run(&mut page, Breaking::Find, World { slices: 2, ..PATIENT });
+    assert!(told[0].starts_with("Trying") && told.last().is_some_and(|last| last.contains("Shrinking")), "{told:?}");
+    let pin = page.model.pin().expect("a run").clone();
+    assert!(matches!(pin.origin, Origin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
+    for _ in 0..200 {
+        page.run(Action::Frame(100.0));
+    }
+    assert_eq!((page.model.playing, page.model.cursor.time), (false, pin.found.at.0 as f64));
+    assert!(page.model.cursor.view.violations.iter().any(|found| found.property == property::LEADER_COMPLETENESS));
+
+    page.run(Action::Break(Breaking::Switch(Rule::UpToDateCheck, true)));
+    assert!(page.model.pin().is_none() && page.model.cursor.view.violations.is_empty());
+    assert!(page.model.expectations.is_empty(), "it no longer expects the violation");
+    page.run(Action::Undo);
+    assert_eq!(page.model.pin(), Some(&pin));
+    page.run(Action::Undo);
+    assert_eq!(page.model.scenario, before);
+}
+
+#[test]
+fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
+    let mut page = Page::open();
+    page.seek(400_000.0);
+    page.run(Action::Break(Breaking::Switch(Rule::MajorityQuorum, false)));
+    page.run(Action::Break(Breaking::Switch(Rule::UpToDateCheck, false)));
+    page.run(Action::Break(Breaking::Switch(Rule::UpToDateCheck, false)));
+    page.run(Action::Break(Breaking::Switch(Rule::PbftQuorum, false)));
+    assert_eq!(page.model.cursor.time, 400_000.0);
+    let link = link::open(&link::make(&page.model, false).expect("a link")).expect("a link").expect("it opens");
+    assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
+    page.run(Action::Undo);
+    assert_eq!(page.model.scenario.off(), [Rule::MajorityQuorum]);
+    page.run(Action::Redo);
+    assert_eq!(page.model.scenario, link.scenario);
+}
+
+#[test]
+fn a_search_that_is_cancelled_or_whose_rules_change_asks_for_nothing_more() {
+    for end in [Action::Break(Breaking::Cancel), Action::Undo, Action::Break(Breaking::Switch(Rule::VoteLease, true))] {
+        let mut page = without(Rule::VoteLease);
+        page.model.update(Action::Break(Breaking::Find));
+        let slice = Action::Answered(Answer::Hunted(1, Reply { runs: 3, from: 0, progress: Progress::Trying }));
+        assert_eq!(page.model.update(slice.clone()), [Effect::Ask(Request::Hunt(1, Ask::More))]);
+        page.run(end);
+        assert_eq!((page.model.update(slice), page.model.hunt()), (Vec::new(), None));
+    }
+}
+
+#[test]
+fn with_all_rules_on_the_search_says_what_it_did_not_find() {
+    let mut page = Page::open();
+    let told = run(&mut page, Breaking::Find, HURRIED);
+    assert!(told.last().is_some_and(|last| last.contains("found none") && last.contains("no proof")), "{told:?}");
+    assert!(page.model.pin().is_none());
+}
+
+#[test]
+fn a_witness_that_does_not_arrive_gets_a_sentence_and_leaves_the_run() {
+    let fetches: [fn(&str) -> Option<String>; 2] = [|_| None, |_| Some("<!doctype html>".into())];
+    for fetch in fetches {
+        let mut page = without(Rule::LeaseFromSend);
+        let before = page.model.scenario.clone();
+        let told = run(&mut page, Breaking::Witness(Rule::LeaseFromSend), World { fetch, ..HURRIED });
+        assert!(told.last().is_some_and(|last| last.contains("could not be loaded")), "{told:?}");
+        assert_eq!(page.model.scenario, before);
+    }
+}
+
+#[test]
+fn a_live_cluster_and_a_trace_file_have_no_switches() {
+    for (offers, file) in [(Offers::LIVE, None), (Offers::RECORDED, Some("run.qs-trace".to_owned()))] {
+        let mut page = Page::open();
+        (page.model.offers, page.model.file) = (offers, file);
+        for action in [Breaking::Switch(Rule::MajorityQuorum, false), Breaking::Find] {
+            assert_eq!(page.model.update(Action::Break(action)), []);
+        }
+    }
+}
+
+#[test]
+fn a_link_opens_the_protocol_of_its_rule_and_refuses_an_unknown_one() {
+    assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.runs(), ProtocolName::Paxos);
+    let refused = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
+    assert!(refused.contains("no rule “raft.nothing”"), "{refused}");
+}

@@ -1,0 +1,159 @@
+//! The switches of the rules, their list, and the strip below the stage.
+//!
+//! The strip names the rules that are off, reports the search for a run that breaks, and pins its violation.
+
+use quorumscope_core::rules::{Rule, RuleKind};
+use yew::prelude::*;
+
+use super::emits;
+use super::icons::{Icon, glyph};
+use crate::document::Document;
+use crate::js;
+use crate::model::Action;
+use crate::model::breaking::{Breaking, Origin, Pin, Search, witnessed};
+use crate::words::{inspect, rules as words};
+
+/// The selector of the list's dialog.
+pub const LIST: &str = "#rules";
+
+/// The switches of the open run.
+#[derive(Clone, PartialEq)]
+pub struct Switches {
+    /// The scenario, which has the protocol and the rules that are off.
+    pub scenario: Document,
+    /// Whether they can be moved. Those of a trace file cannot.
+    pub movable: bool,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+impl Switches {
+    fn has(&self, rule: Rule) -> bool {
+        self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has(rule))
+    }
+
+    fn button(&self, text: &'static str, name: &'static str, action: Breaking) -> Html {
+        let class = (action == Breaking::Find).then_some("primary");
+        html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
+    }
+
+    /// A rule's switch with its sentence. With `cited`, its source follows.
+    fn switch(&self, rule: Rule, cited: bool) -> Html {
+        let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::says(rule));
+        let onclick = emits(&self.on, Action::Break(Breaking::Switch(rule, !is_on)));
+        html! {
+            <button key={rule.name()} class="rule" role="switch" aria-checked={is_on.to_string()} disabled={!self.movable} data-rule={rule.name()} title={rule.name()} {onclick}>
+                <i></i>
+                <span>
+                    if !is_on { <b aria-hidden="true">{ words::OFF }</b>{ " " } }
+                    { sentence }
+                    if cited && !section.is_empty() { { " " }<cite>{ section }</cite> }
+                    if rule.kind() == RuleKind::Liveness { { " " }<em>{ words::LIVENESS }</em> }
+                </span>
+            </button>
+        }
+    }
+
+    /// The switches of the rules that an explanation names.
+    pub fn beside(&self, names: &[&str]) -> Html {
+        let rules = names.iter().filter_map(|name| Rule::named(name)).filter(|rule| self.movable && self.has(*rule));
+        quorumscope_core::few::distinct(rules).into_iter().map(|rule| self.switch(rule, false)).collect()
+    }
+}
+
+/// The list of the protocol's rules. The browser keeps the dialog closed until `js::dialog::open`.
+pub fn list(switches: &Switches) -> Html {
+    let Some(scenario) = switches.scenario.parsed().filter(|_| switches.movable) else { return Html::default() };
+    let topics = words::TOPICS.iter().filter(|(_, rules)| rules.iter().any(|said| switches.has(said.0)));
+    let find = switches.on.reform(|_: MouseEvent| {
+        js::dialog::close(LIST);
+        Action::Break(Breaking::Find)
+    });
+    let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
+    // The content fills the dialog, so only a click beside it gets this far.
+    let stay = Callback::from(|event: MouseEvent| event.stop_propagation());
+    html! {
+        <dialog id="rules" aria-labelledby="rules-title" onclick={close.clone()}><div onclick={stay}>
+            <div class="head">
+                <h2 id="rules-title">{ words::title(scenario.protocol) }</h2>
+                <button class="square" aria-label={inspect::CLOSE} data-testid="close-rules" onclick={close}>{ glyph(Icon::Close) }</button>
+                <p>{ words::INTRODUCTION }</p>
+            </div>
+            <div class="topics">{ for topics.map(|(topic, rules)| html! {
+                <div role="group" aria-label={*topic}><h3>{ *topic }</h3><div>{ for rules.iter().map(|said| switches.switch(said.0, true)) }</div></div>
+            }) }</div>
+            <div class="foot">
+                if !scenario.rules_off.is_empty() { <b>{ words::button(scenario.rules_off.len()) }</b> }
+                <button class="primary" data-testid="find-from-list" onclick={find}>{ words::FIND }</button>
+            </div>
+        </div></dialog>
+    }
+}
+
+/// The props of the strip.
+#[derive(PartialEq)]
+pub struct StripProps {
+    /// The switches.
+    pub switches: Switches,
+    /// The search.
+    pub search: Option<Search>,
+    /// The violation of the open run.
+    pub pin: Option<Pin>,
+    /// Whether the cursor is at the violation or after it.
+    pub reached: bool,
+}
+
+/// The strip below the stage. It is empty while all rules are on and nothing is searched.
+pub fn strip(props: &StripProps) -> Html {
+    let StripProps { switches, search, pin, reached } = props;
+    let off = switches.scenario.off();
+    if off.is_empty() && search.is_none() && pin.is_none() {
+        return Html::default();
+    }
+    let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
+    let pin = pin.as_ref().filter(|_| search.is_none());
+    let witness = pin.filter(|pin| matches!(pin.origin, Origin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
+    // One button changes its part, so the keyboard's focus stays on it from the search to the violation.
+    let first = match pin {
+        _ if busy => switches.button(words::CANCEL, "cancel-search", Breaking::Cancel),
+        Some(_) if *reached => switches.button(words::REPLAY, "replay", Breaking::Replay),
+        Some(_) => switches.button(words::JUMP, "to-violation", Breaking::Jump),
+        None => switches.button(words::FIND, "find", Breaking::Find),
+    };
+    html! {
+        <section class={classes!("breaking", pin.map(|_| "pinned"), reached.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
+            <div class="told">
+                <div role="status" aria-busy={busy.to_string()}>
+                    if let Some(pin) = pin { { pinned(pin) } }
+                    if let Some(search) = search { <p class={classes!("searching", busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
+                </div>
+                <div class="rules-off" data-testid="rule-off">{ for off.iter().map(|rule| switches.switch(*rule, true)) }</div>
+            </div>
+            if switches.movable {
+                <div class="doing">
+                    { first }
+                    if let Some(rule) = witness {
+                        <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(Breaking::Witness(rule)))}>{ words::WITNESS }</button>
+                    }
+                    if search.is_some() && !busy {
+                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(Breaking::Cancel))}>{ glyph(Icon::Close) }</button>
+                    }
+                </div>
+            }
+        </section>
+    }
+}
+
+fn pinned(pin: &Pin) -> Html {
+    let origin = match pin.origin {
+        Origin::Search { .. } => "search",
+        Origin::Witness { .. } => "witness",
+    };
+    html! {
+        <div data-testid="pin" data-origin={origin}>
+            <p><strong>{ words::headline(&pin.found) }</strong>{ " " }{ words::happens(&pin.found) }</p>
+            <p class="detail">{ words::detail(&pin.found) }</p>
+            <p class="origin">{ words::origin(pin) }</p>
+        </div>
+    }
+}

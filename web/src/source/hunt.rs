@@ -1,0 +1,210 @@
+//! The search for a run that breaks, in slices.
+//!
+//! It draws, checks and shrinks runs with the functions of `quorumscope explore`. Each [`Ask`] does one slice of work
+//! and gets one [`Reply`]. So the engine serves the open run between two slices, and the page cancels by not asking.
+//! The bounds here count events. The page adds a bound in time (`model::breaking`).
+
+use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::check::property;
+use quorumscope_lab::explore::{Shrinking, UNPLAYABLE, explore, hunt, violation_of};
+use quorumscope_lab::scenario::profile::{Plan, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Run, Scenario, When};
+use serde::{Deserialize, Serialize};
+
+use crate::words;
+
+/// A slice ends with the run that passes this many events. That takes about a tenth of a second.
+const SLICE_EVENTS: u64 = 20_000;
+/// The search gives up after this many events.
+const TRYING_EVENTS: u64 = 1_000_000;
+/// Shrinking ends after this many events.
+const SHRINKING_EVENTS: u64 = 1_500_000;
+
+/// The rules that no scenario shows. `docs/rules.md` says why.
+const WITHOUT_WITNESS: [Rule; 10] = [
+    Rule::HotStuffVotesInTimeouts,
+    Rule::PbftNullRequests,
+    Rule::HybridCommitOwnTerm,
+    Rule::HybridAlarmsOfSeveral,
+    Rule::HybridLeaveOnWordsOfQuorum,
+    Rule::HybridDwellDoubles,
+    Rule::HybridConvictedNeverLeads,
+    Rule::HybridWishesOfSeveral,
+    Rule::EpochChangeByOperatorOnly,
+    Rule::EpochLinkOfQuorum,
+];
+
+/// A request to the search.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Ask {
+    /// Begin a search with the protocol and the rules of this scenario.
+    Begin(String),
+    /// Do one more slice.
+    More,
+    /// Stop, and reply with the best run so far.
+    Finish,
+    /// Find the violation in a witness.
+    Witness {
+        /// The name of its rule.
+        rule: String,
+        /// The witness as TOML.
+        scenario: String,
+    },
+}
+
+/// The state of the search after a request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Reply {
+    /// How many seeds it has tried.
+    pub runs: usize,
+    /// How many steps the first run that broke had.
+    pub from: usize,
+    /// How far it has come.
+    pub progress: Progress,
+}
+
+/// How far a search has come.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Progress {
+    /// No run has broken yet.
+    Trying,
+    /// The shortest run that breaks has this many steps.
+    Shrinking(usize),
+    /// It has ended with this run.
+    Found(Counterexample),
+    /// It has ended without one.
+    Nothing,
+}
+
+/// A run that breaks a property, and does not with the rules on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counterexample {
+    /// The scenario as TOML. It expects the violation.
+    pub scenario: String,
+    /// The property's name.
+    pub property: String,
+    /// The checker's description.
+    pub detail: String,
+    /// The node, if the violation is at one.
+    pub node: Option<NodeId>,
+    /// The time of the violation.
+    pub at: Time,
+    /// The time of the decisive events: the violation, or for a lack of progress the last fault.
+    pub decisive: Time,
+}
+
+/// The address of a rule's witness, relative to the page.
+#[must_use]
+pub fn witness_address(rule: Rule) -> Option<String> {
+    let name = rule.name().trim_start_matches("raft.").trim_start_matches("session.").replace('.', "-");
+    (!WITHOUT_WITNESS.contains(&rule)).then(|| format!("witness/{name}.toml"))
+}
+
+/// The engine's search, if one is under way.
+#[derive(Default)]
+pub struct Hunter(Option<Hunt>);
+
+struct Hunt {
+    protocol: ProtocolName,
+    off: Vec<Rule>,
+    plan: Plan,
+    runs: usize,
+    events: u64,
+    from: usize,
+    shrinking: Option<Shrinking>,
+}
+
+impl Hunter {
+    /// Handles one request.
+    pub fn handle(&mut self, ask: Ask) -> Reply {
+        let ended = |found: Option<Counterexample>| found.map_or(Progress::Nothing, Progress::Found);
+        let goes_on = ask != Ask::Finish;
+        match ask {
+            Ask::Begin(scenario) => self.0 = Scenario::from_toml(&scenario).ok().map(Hunt::new),
+            Ask::More | Ask::Finish => {}
+            Ask::Witness { rule, scenario } => return Reply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) },
+        }
+        let Some(mut hunt) = self.0.take() else { return Reply { runs: 0, from: 0, progress: Progress::Nothing } };
+        let goes_on = goes_on && hunt.slice();
+        let progress = match &hunt.shrinking {
+            _ if !goes_on => ended(hunt.result()),
+            Some(shrinking) => Progress::Shrinking(shrinking.best().steps.len()),
+            None => Progress::Trying,
+        };
+        let reply = Reply { runs: hunt.runs, from: hunt.from, progress };
+        self.0 = goes_on.then_some(hunt);
+        reply
+    }
+}
+
+impl Hunt {
+    fn new(Scenario { protocol, rules_off: off, .. }: Scenario) -> Self {
+        Self { protocol, plan: hunt::plan_for(&off), off, runs: 0, events: 0, from: 0, shrinking: None }
+    }
+
+    /// Does one slice of work. Returns whether there is more to do.
+    fn slice(&mut self) -> bool {
+        if let Some(shrinking) = &mut self.shrinking {
+            let end = shrinking.events() + SLICE_EVENTS;
+            while shrinking.events() < end {
+                if !shrinking.step() {
+                    return false;
+                }
+            }
+            return shrinking.events() < SHRINKING_EVENTS;
+        }
+        // The hunts are tuned for these sizes.
+        let nodes = if self.protocol.signs() { 4 } else { 5 };
+        let end = self.events + SLICE_EVENTS;
+        while self.events < end {
+            let scenario = generate(self.protocol, nodes, self.runs as u64, &self.plan, SHORTEST_RUN, &self.off);
+            let Ok(outcome) = explore(&scenario) else { return false };
+            self.runs += 1;
+            self.events += outcome.events.max(1);
+            if let Some(found) = outcome.violations.iter().find(|found| self.seeks(&found.property)) {
+                self.from = scenario.steps.len();
+                self.shrinking = Some(Shrinking::new(&scenario, &found.property));
+                return true;
+            }
+        }
+        self.events < TRYING_EVENTS
+    }
+
+    /// Whether a violation counts. The hunt for a safety rule may lose progress for other reasons than that rule.
+    fn seeks(&self, broken: &str) -> bool {
+        match broken {
+            UNPLAYABLE | property::SOMEBODY_ASKS => false,
+            property::LIVENESS => self.off.iter().all(|rule| rule.kind() == RuleKind::Liveness),
+            _ => true,
+        }
+    }
+
+    fn result(&self) -> Option<Counterexample> {
+        let shrinking = self.shrinking.as_ref()?;
+        let (name, about) = words::rules::found(&self.off, shrinking.property());
+        counterexample(Scenario { name, about, ..shrinking.best().clone() }, shrinking.property(), &self.off)
+    }
+}
+
+/// The violation that a witness expects.
+fn witness(rule: &str, text: &str) -> Option<Counterexample> {
+    let (rule, mut scenario) = (Rule::named(rule)?, Scenario::from_toml(text).ok()?);
+    let Fact::Violation(Some(broken)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
+    scenario.about = words::rules::witness(rule, &scenario.about);
+    counterexample(scenario, &broken, &[rule])
+}
+
+/// The violation of `broken` in a scenario, unless it also occurs with the `blamed` rules on.
+fn counterexample(mut scenario: Scenario, broken: &str, blamed: &[Rule]) -> Option<Counterexample> {
+    let found = violation_of(&scenario, broken)?;
+    let mut sound = scenario.clone();
+    sound.rules_off.retain(|rule| !blamed.contains(rule));
+    if !blamed.is_empty() && explore(&sound).ok()?.breaks(broken) {
+        return None;
+    }
+    let decisive = if broken == property::LIVENESS { Run::new(&scenario).ok()?.calm().begins } else { found.at };
+    scenario.expect = vec![Expect { when: When::At(found.at), facts: vec![Fact::Violation(Some(broken.into()))] }];
+    let (property, detail) = (found.property, found.detail);
+    Some(Counterexample { scenario: scenario.to_toml(), property, detail, node: found.node, at: found.at, decisive })
+}

@@ -1,0 +1,189 @@
+//! The texts of the rules' switches, and of the search for a run that breaks.
+
+use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::check::property;
+use quorumscope_lab::scenario::ProtocolName;
+
+use super::{joined, marks};
+use crate::model::breaking::{Origin, Phase, Pin, Search};
+use crate::source::hunt::Counterexample;
+
+mod catalogue;
+
+pub use catalogue::TOPICS;
+
+/// The button that opens the list.
+pub const RULES: &str = "Rules";
+/// The region below the stage.
+pub const REGION: &str = "Rules that are off";
+/// The introduction of the list.
+pub const INTRODUCTION: &str = "Switch a rule off to see what it is for. The open run starts again without it.";
+/// The button that starts the search.
+pub const FIND: &str = "Find a run that breaks";
+/// The button that ends it.
+pub const CANCEL: &str = "Cancel";
+/// The button that goes to the violation.
+pub const JUMP: &str = "Go to that moment";
+/// The button that plays the events before the violation.
+pub const REPLAY: &str = "Play it again";
+/// The button that shows both runs.
+pub const COMPARE: &str = "Compare on and off";
+/// The button that plays the witness in place of the run that the search found.
+pub const WITNESS: &str = "Play the witness";
+/// What a witness is.
+pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that this rule is needed";
+/// The state of a switch.
+pub const OFF: &str = "Off";
+/// The tag of a rule whose absence costs only progress.
+pub const LIVENESS: &str = "guards progress only";
+
+/// The simulator's name for a check that a node makes of itself. The violation's detail is the fact that should hold.
+const INVARIANT: &str = "broken invariant";
+/// The simulator's name for its check of messages that promise something durable.
+const PROMISE: &str = "a promise waits for its write";
+
+/// What a rule says, and the section that states it.
+#[must_use]
+pub fn says(rule: Rule) -> (&'static str, &'static str) {
+    let said = TOPICS.iter().flat_map(|(_, rules)| *rules).find(|said| said.0 == rule);
+    said.map_or((rule.name(), ""), |(_, sentence, section)| (sentence, section))
+}
+
+/// The button that opens the list, while so many rules are off.
+#[must_use]
+pub fn button(off: usize) -> String {
+    if off == 0 { RULES.into() } else { format!("{} off", counted(off, "rule")) }
+}
+
+/// The heading of the list.
+#[must_use]
+pub fn title(protocol: ProtocolName) -> String {
+    format!("{}: rules", protocol.presentation().title)
+}
+
+/// A link that names no rule.
+#[must_use]
+pub fn unknown(name: &str) -> String {
+    let name: String = name.chars().take(60).collect();
+    format!("There is no rule “{name}”. The button “{RULES}” lists them.")
+}
+
+/// The state of a search.
+#[must_use]
+pub fn search(search: &Search) -> String {
+    let tried = counted(search.runs, "random run");
+    let because = match search.off.len() {
+        0 => "",
+        1 => " because this rule is off",
+        _ => " because these rules are off",
+    };
+    let nothing = format!("In {tried}, the search found none that breaks{because}.");
+    match &search.phase {
+        Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
+        Phase::Shrinking { from, steps } => {
+            format!("Run {} breaks. Shrinking it: {steps} of {} left.", search.runs, counted(*from, "step"))
+        }
+        Phase::Witness(_) => "Loading the rule's witness.".into(),
+        Phase::Nothing if search.off.is_empty() => {
+            format!("{nothing} All rules are on. A few runs are no proof; switch a rule off to see one break.")
+        }
+        Phase::Nothing if search.off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
+            format!("{nothing} No witness exists either: the cluster gets slower, but it goes on.")
+        }
+        Phase::Nothing => format!("{nothing} No witness exists either: simulated liars cannot make this attack."),
+        Phase::Unfetched if search.runs == 0 => UNFETCHED.into(),
+        Phase::Unfetched => format!("{nothing} {UNFETCHED}"),
+    }
+}
+
+const UNFETCHED: &str = "The rule's witness could not be loaded. Check the connection, and try again.";
+
+/// The broken property and its moment.
+#[must_use]
+pub fn headline(found: &Counterexample) -> String {
+    let name = if found.property == INVARIANT { "a node's own invariant" } else { &found.property };
+    format!("Broken at {}: {name}.", clock(found.at))
+}
+
+/// What happens, in one sentence.
+#[must_use]
+pub fn happens(found: &Counterexample) -> String {
+    let node = found.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
+    let template = match found.property.as_str() {
+        property::ELECTION_SAFETY => "# wins a term that another node has won too.",
+        property::LEADER_APPEND_ONLY => "# leads, and removes an entry from its own log.",
+        property::LOG_MATCHING => "# and another node share an entry, but their logs differ up to it.",
+        property::LEADER_COMPLETENESS => "# leads without an entry that is committed.",
+        property::STATE_MACHINE_SAFETY => "# and another node differ in what they have applied at the same index.",
+        property::COMMIT_IS_DECIDED => "# treats an entry as committed that is not.",
+        property::DECIDED_IS_FINAL => "The cluster decides two different values for one place in the log.",
+        property::DURABILITY => "# loses a committed entry that its disk held.",
+        property::EDGE_STATE => "# holds other data than its subscription gives.",
+        property::LOG_TIME => "# holds a log in which time runs backwards or leaps.",
+        property::AGREEMENT => "# and another honest replica decide different entries at the same index.",
+        property::VALIDITY => "# decides a request that no client sent.",
+        property::INTEGRITY => "# does not decide each index once and in order.",
+        property::NO_HONEST_CONVICTED => "An honest replica is convicted of a lie.",
+        property::LINEARIZABILITY => "A client gets an answer that a single store could not have given.",
+        property::LIVENESS => "No new fault comes, and the cluster still makes no progress. This is no loss of safety.",
+        PROMISE => "# confirms a write that its disk does not hold yet.",
+        INVARIANT => return format!("{node} stops, because this no longer holds: {}.", found.detail),
+        _ => "# fails a check of the simulator.",
+    };
+    template.replace('#', &node)
+}
+
+/// The checker's own words, which name the nodes and entries. Empty if [`happens`] has them.
+#[must_use]
+pub fn detail(found: &Counterexample) -> &str {
+    if found.property == INVARIANT { "" } else { &found.detail }
+}
+
+/// Where the pinned run comes from.
+#[must_use]
+pub fn origin(pin: &Pin) -> String {
+    let mut text = match pin.origin {
+        Origin::Search { runs, from } => {
+            let left = pin.scenario.steps().len();
+            let shrunk = if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
+            format!("The search found this run on try {runs}{shrunk}.")
+        }
+        Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
+        Origin::Witness { runs } => format!(
+            "The search found none in {}, so this is the rule's witness, a scenario from the tests.",
+            counted(runs, "run")
+        ),
+    };
+    let masks = pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).map(|rule| rule.name());
+    let masks = joined(masks, " and ");
+    if !masks.is_empty() {
+        text = format!("{text} It also switches off {masks}, which would hide the failure.");
+    }
+    text
+}
+
+/// The name and the description of a run that the search found. Both stay true if the rules are switched on again.
+#[must_use]
+pub fn found(off: &[Rule], property: &str) -> (String, String) {
+    let names = joined(off.iter().map(|rule| rule.name()), " and ");
+    let drawn = "The search drew its settings, clients and faults.";
+    if off.is_empty() {
+        return ("A run that breaks".into(), format!("This run fails the check “{property}”. {drawn} Please report it."));
+    }
+    ("A counterexample".into(), format!("With {names} off, this run fails the check “{property}”. {drawn}"))
+}
+
+/// The description of a witness. It stays true if the rule is switched on again.
+#[must_use]
+pub fn witness(rule: Rule, about: &str) -> String {
+    format!("With {} off, this happens. {about}", rule.name())
+}
+
+fn clock(at: Time) -> String {
+    marks::clock(at.0 as f64)
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
