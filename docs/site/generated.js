@@ -105,7 +105,8 @@ export function witnesses() {
   const witnessed = definedRules().filter(({ witness }) => witness);
   return witnessed.map(({ name, witness, kind, says }) => {
     const figure = fence("toml", `#: quorum-scope pause-at=violation\n${read(witness)}`);
-    return page(`rules/${name}.html`, witness, `# ${name}`, says, `This run switches the rule off and violates ${kind}.`, figure);
+    const link = `[Open the laboratory with this rule off](/../#without=${name}), and let it search for another run.`;
+    return page(`rules/${name}.html`, witness, `# ${name}`, says, `This run switches the rule off and violates ${kind}.`, figure, link);
   });
 }
 

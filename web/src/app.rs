@@ -30,6 +30,7 @@ use crate::source::{Answer, Source, live, worker};
 use crate::words::{inspect, regions};
 
 mod address;
+mod breaking;
 mod caption;
 mod files;
 
@@ -267,6 +268,7 @@ impl Component for App {
                         { part(table::Props { view: model.cursor.view.clone(), width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
                     }
                     if !shown.has_picture() { { self.search() }{ self.notice() } }
+                    { self.rules_strip() }
                 </main>
                 <aside class={classes!("panel", "inspect", sheet(Sheet::Inspector))} {inert} aria-label={regions::INSPECTOR}>
                     { self.sheet_close() }
@@ -362,6 +364,7 @@ impl App {
                 }
                 Effect::ShowAnswer => self.answered = true,
                 Effect::KeepProgress(progress) => js::keep(PROGRESS, &progress),
+                Effect::Break(number, chore) => self.do_chore(number, chore),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
@@ -466,6 +469,7 @@ impl App {
             offers: self.model.offered(),
             machine: self.model.scenario.machine(),
             subscribed: self.model.subscribed.clone(),
+            switches: self.switches(),
             on: self.on.clone(),
         };
         part(props, inspector::inspector)

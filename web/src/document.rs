@@ -6,8 +6,9 @@ use std::rc::Rc;
 
 use quorumscope_core::few;
 use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
+use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand};
 
 use crate::model::speed::{Speed, latency};
 
@@ -93,6 +94,27 @@ impl Document {
     pub fn rules_off(&self) -> String {
         let off = self.parsed().map_or(&[][..], |scenario| &scenario.rules_off);
         off.iter().map(|rule| rule.name()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The rules that are off.
+    pub fn off(&self) -> &[Rule] {
+        self.parsed().map_or(&[], |scenario| &scenario.rules_off)
+    }
+
+    /// The same scenario with a rule on or off. `None` if that is no change, or if the protocol lacks the rule.
+    pub fn with_rule(&self, rule: Rule, on: bool) -> Option<Self> {
+        if !self.parsed()?.protocol.has(rule) || self.off().contains(&rule) != on {
+            return None;
+        }
+        self.edited(&|scenario| {
+            if on {
+                scenario.rules_off.retain(|off| *off != rule);
+                let is_violation = |fact: &Fact| matches!(fact, Fact::Violation(_));
+                scenario.expect.retain(|expect| !expect.facts.iter().any(is_violation));
+            } else {
+                scenario.rules_off = few::distinct(scenario.rules_off.iter().copied().chain([rule]));
+            }
+        })
     }
 
     /// The same scenario with time to continue by hand after its last step.

@@ -14,6 +14,7 @@ use web_sys::{
 };
 use yew::Callback;
 
+pub mod dialog;
 pub mod files;
 pub mod focus;
 

@@ -56,6 +56,9 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     if fragment == "#laboratory" {
         return Some(Ok(Opened::of(&crate::scenarios::LESSONS[0])));
     }
+    if let Some(name) = fragment.strip_prefix("#without=") {
+        return Some(without(name).ok_or_else(|| crate::words::rules::unknown(name)));
+    }
     if !fragment.starts_with("#v") {
         return Some(Err(notice::UNKNOWN_ADDRESS.into()));
     }
@@ -68,6 +71,13 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
         note: link.note,
     });
     Some(opened.map_err(|error| error.to_string()))
+}
+
+/// The first built-in scenario of a rule's protocol, with that rule off.
+fn without(name: &str) -> Option<Opened> {
+    let rule = quorumscope_core::rules::Rule::named(name)?;
+    let mut all = crate::scenarios::all().map(Opened::of).filter(|opened| opened.scenario.off().is_empty());
+    all.find_map(|opened| Some(Opened { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
 }
 
 /// The link to this moment, optionally in lecture mode.

@@ -93,6 +93,12 @@ fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
         index = index.replace(&format!("{{{picture}}}"), &fs::read_to_string(web.join("still").join(picture))?);
     }
     fs::write(staging.join("index.html"), index)?;
+    // The page fetches a rule's witness if its search finds no run.
+    fs::create_dir(staging.join("witness"))?;
+    for entry in fs::read_dir(place::root().join("tests/scenarios/witness"))? {
+        let entry = entry?;
+        fs::copy(entry.path(), staging.join("witness").join(entry.file_name()))?;
+    }
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging)?;
     Ok(staging)
 }

@@ -13,7 +13,7 @@ use crate::words;
 
 impl Model {
     pub(super) fn answered(&mut self, answer: Answer) -> Vec<Effect> {
-        if self.is_late(&answer) {
+        if !matches!(answer, Answer::Hunted(..)) && self.is_late(&answer) {
             return Vec::new();
         }
         match answer {
@@ -62,6 +62,7 @@ impl Model {
                     self.notice = Some(Notice { text, bad: true, undo: false });
                 }
             }
+            Answer::Hunted(number, reply) => return self.hunted(number, reply),
             Answer::Attached { offers } => self.offers = offers,
         }
         Vec::new()

@@ -200,7 +200,10 @@ impl Model {
             Breaking::Fetched(number, text) => {
                 let Some(search) = self.numbered(number) else { return Vec::new() };
                 if let (Phase::Witness(rule), Some(scenario)) = (search.phase, text) {
-                    return vec![Effect::Ask(Request::Hunt(number, Ask::Witness { rule: rule.name().into(), scenario }))];
+                    return vec![Effect::Ask(Request::Hunt(
+                        number,
+                        Ask::Witness { rule: rule.name().into(), scenario },
+                    ))];
                 }
                 search.phase = Phase::Unfetched;
             }

@@ -81,7 +81,8 @@ fn plays_its_pin(page: &mut Page, rule: Rule) -> Pin {
 #[test]
 fn every_witness_plays_with_its_violation_pinned() {
     for rule in Rule::ALL {
-        let file = format!("witness/{}.toml", rule.name().replace("raft.", "").replace("session.", "").replace('.', "-"));
+        let file =
+            format!("witness/{}.toml", rule.name().replace("raft.", "").replace("session.", "").replace('.', "-"));
         assert_eq!(witness_address(rule), from_disk(&file).map(|_| file));
     }
     for rule in Rule::ALL.into_iter().filter(|rule| witness_address(*rule).is_some()).step_by(sweep::stride()) {

@@ -17,6 +17,7 @@ use crate::source::{Answer, Expectation, Offers, Request};
 use crate::words;
 
 mod answers;
+pub mod breaking;
 pub mod cursor;
 mod edits;
 pub mod hint;
@@ -113,6 +114,8 @@ pub struct Model {
     skipped: Vec<(Time, String)>,
     /// The nodes that the user has crashed, with the times.
     crashed: Vec<(Time, NodeId)>,
+    /// The search for a run that breaks, and its result.
+    breaking: breaking::State,
     /// The last command sent to the source.
     commanded: Option<Command>,
     undo: Vec<Past>,
@@ -213,6 +216,8 @@ pub enum Action {
     ToggleTheme,
     /// Do something to the cluster, at the cursor.
     Act(Command),
+    /// Switch a rule, or search for a run that breaks.
+    Break(breaking::Breaking),
     /// Undo the last edit.
     Undo,
     /// Redo it.
@@ -264,6 +269,8 @@ pub enum Effect {
         /// Whether it opens in lecture mode.
         lecture: bool,
     },
+    /// Do this for the search with this number.
+    Break(u32, breaking::Chore),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.
@@ -325,6 +332,7 @@ impl Model {
             pending: Vec::new(),
             skipped: Vec::new(),
             crashed: Vec::new(),
+            breaking: breaking::State::default(),
             commanded: None,
             undo: Vec::new(),
             redo: Vec::new(),
@@ -345,7 +353,9 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
+        let is_frame = matches!(action, Action::Frame(_));
         let mut effects = self.reduce(action);
+        effects.extend(self.follow_breaking(before, is_frame));
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
@@ -435,6 +445,7 @@ impl Model {
                 return vec![Effect::KeepTheme { dark: self.dark }];
             }
             Action::Act(command) => return self.act(command),
+            Action::Break(action) => return self.break_it(action),
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),
             Action::Open { scenario, at } => {

@@ -45,6 +45,8 @@ pub struct Props {
     pub machine: MachineKind,
     /// The names that edges subscribe to in this run.
     pub subscribed: Shared<Vec<String>>,
+    /// The switches of the rules that the answers name.
+    pub switches: super::rules::Switches,
     /// Receives the actions.
     pub on: Callback<Action>,
 }
@@ -97,6 +99,7 @@ fn why(props: &Props) -> Html {
                 <p>{ explained(&why.answer.sentence) }</p>
                 if !why.answer.principle.is_empty() { <p class="quiet">{ explained(why.answer.principle) }</p> }
                 if !why.answer.paper.is_empty() { <p class="cite">{ why.answer.paper }</p> }
+                <div>{ props.switches.beside(&why.answer.rules) }</div>
             </section>
         }
     };

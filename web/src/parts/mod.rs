@@ -21,6 +21,7 @@ pub mod operations;
 pub mod own;
 pub mod part;
 pub mod picker;
+pub mod rules;
 pub mod search;
 pub mod share;
 pub mod stage;

@@ -123,7 +123,9 @@ impl Hunter {
         match ask {
             Ask::Begin(scenario) => self.0 = Scenario::from_toml(&scenario).ok().map(Hunt::new),
             Ask::More | Ask::Finish => {}
-            Ask::Witness { rule, scenario } => return Reply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) },
+            Ask::Witness { rule, scenario } => {
+                return Reply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) };
+            }
         }
         let Some(mut hunt) = self.0.take() else { return Reply { runs: 0, from: 0, progress: Progress::Nothing } };
         let goes_on = goes_on && hunt.slice();

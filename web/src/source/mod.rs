@@ -11,6 +11,7 @@ use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
 pub mod file;
+pub mod hunt;
 pub mod live;
 pub mod simulation;
 pub mod worker;
@@ -37,6 +38,8 @@ pub enum Request {
         /// The command.
         command: Command,
     },
+    /// Work on the search with this number.
+    Hunt(u32, hunt::Ask),
 }
 
 /// An answer from a source.
@@ -99,6 +102,8 @@ pub enum Answer {
         /// Its capabilities.
         offers: Offers,
     },
+    /// The state of the search with this number.
+    Hunted(u32, hunt::Reply),
 }
 
 /// The result of one expectation of a scenario.

@@ -27,6 +27,7 @@ pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
     start: Option<Run>,
+    hunter: super::hunt::Hunter,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
     choices: usize,
 }
@@ -44,6 +45,7 @@ impl Engine {
                 });
                 self.open(read.and_then(|scenario| Run::new(&scenario)), until, out);
             }
+            Request::Hunt(number, ask) => out(Answer::Hunted(number, self.hunter.handle(ask))),
             Request::Until(until) => self.run_until(until, out),
             Request::Act { at, command } => self.act(at, command, out),
         }
@@ -159,9 +161,8 @@ impl Local {
 impl Source for Local {
     fn ask(&mut self, request: Request) {
         let (engine, answer) = (Rc::clone(&self.engine), self.answer.clone());
-        wasm_bindgen_futures::spawn_local(async move {
-            engine.borrow_mut().handle(request, &mut |batch| answer.emit(batch));
-        });
+        // A timer lets the browser draw between two slices of a search.
+        crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |batch| answer.emit(batch)));
     }
 
     fn offers(&self) -> Offers {

@@ -146,7 +146,8 @@ pub fn origin(pin: &Pin) -> String {
     let mut text = match pin.origin {
         Origin::Search { runs, from } => {
             let left = pin.scenario.steps().len();
-            let shrunk = if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
+            let shrunk =
+                if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
             format!("The search found this run on try {runs}{shrunk}.")
         }
         Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
@@ -169,7 +170,10 @@ pub fn found(off: &[Rule], property: &str) -> (String, String) {
     let names = joined(off.iter().map(|rule| rule.name()), " and ");
     let drawn = "The search drew its settings, clients and faults.";
     if off.is_empty() {
-        return ("A run that breaks".into(), format!("This run fails the check “{property}”. {drawn} Please report it."));
+        return (
+            "A run that breaks".into(),
+            format!("This run fails the check “{property}”. {drawn} Please report it."),
+        );
     }
     ("A counterexample".into(), format!("With {names} off, this run fails the check “{property}”. {drawn}"))
 }

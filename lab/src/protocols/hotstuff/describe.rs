@@ -81,25 +81,30 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 "{node} voted for block {block} of view {view}: its parent's certificate is of view {justify}, the \
                  lock of view {lock}.",
             )
-            .because(VOTE).by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
+            .because(VOTE)
+            .by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
             .step(&BLOCK, *view, view.0, 1),
         Event::VoteRefused { view, block, reason } => {
             with!(out, view, block)
                 .says("{node} did not vote for block {block} of view {view}: {reason}.")
                 .headline("{node} did not vote for {block}");
             match reason {
-                VoteRefusal::Voted { voted } => {
-                    with!(out, voted).reason("it votes only in views after {voted}").because(ONE_VOTE).by(&[Rule::HotStuffVoteOncePerView])
-                }
+                VoteRefusal::Voted { voted } => with!(out, voted)
+                    .reason("it votes only in views after {voted}")
+                    .because(ONE_VOTE)
+                    .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::Unsafe { justify, lock } => with!(out, justify, lock)
                     .reason("the block leaves its lock (view {lock}) without a later certificate (view {justify})")
-                    .because(LOCK).by(&[Rule::HotStuffSafeNode]),
+                    .because(LOCK)
+                    .by(&[Rule::HotStuffSafeNode]),
                 VoteRefusal::LogTime { stamp, clock } => with!(out, stamp, clock)
                     .reason("its log time {stamp} µs is implausible at {clock} µs")
-                    .because(LOG_TIME).by(&[Rule::HotStuffLogTime]),
-                VoteRefusal::Equivocation => {
-                    out.reason("the leader has proposed another block in this view").because(ONE_VOTE).by(&[Rule::HotStuffVoteOncePerView])
-                }
+                    .because(LOG_TIME)
+                    .by(&[Rule::HotStuffLogTime]),
+                VoteRefusal::Equivocation => out
+                    .reason("the leader has proposed another block in this view")
+                    .because(ONE_VOTE)
+                    .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::TooLong => {
                     out.reason("it has requests, and too many blocks before it are not committed").because(BOUNDED)
                 }
@@ -110,12 +115,14 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .clause("source", if *in_timeout { ", from a timeout" } else { "" })
                 .says("{node} has the vote of {voter} for block {block} of view {view}{source}: {have} of {needed}.")
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
-                .cites(CERTIFICATE.1).by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
+                .cites(CERTIFICATE.1)
+                .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
         }
         Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
             .says("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
             .detail("{node} certified block {block} of view {view}")
-            .because(CERTIFICATE).by(&[Rule::HotStuffQuorum])
+            .because(CERTIFICATE)
+            .by(&[Rule::HotStuffQuorum])
             .step(&BLOCK, *view, view.0, 2),
         Event::HighCertificate { view, block } => with!(out, view, block)
             .says("The highest certificate that {node} knows is that of block {block}, view {view}.")
@@ -123,31 +130,37 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Locked { view, block } => with!(out, view, block)
             .says("{node} is locked on block {block} of view {view}: it has a certified child.")
             .detail("{node} is locked on view {view}")
-            .because(LOCK).by(&[Rule::HotStuffSafeNode]),
+            .because(LOCK)
+            .by(&[Rule::HotStuffSafeNode]),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
             .says("{node} committed block {block} of view {view}, {blocks} at once: its log ends at index {index} now.")
             .detail("{node} committed block {block} of view {view}")
-            .because(COMMIT).by(&[Rule::HotStuffConsecutiveViews])
+            .because(COMMIT)
+            .by(&[Rule::HotStuffConsecutiveViews])
             .proves(Proof::EntriesThrough(*index, BY_CHAIN)),
         Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
             .says("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
             .detail("{node} commits nothing: the three views are not consecutive")
-            .because(CONSECUTIVE).by(&[Rule::HotStuffConsecutiveViews]),
+            .because(CONSECUTIVE)
+            .by(&[Rule::HotStuffConsecutiveViews]),
         Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
             .says(match others {
                 0 => "{node} gave view {view} up after {waited}.",
                 _ => "{node} gave view {view} up after {waited}: {others} others had done so.",
             })
             .headline("{node} gave view {view} up")
-            .because(TIMEOUT).by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
+            .because(TIMEOUT)
+            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
             .says("{node} has the timeout of {voter} for view {view}: {have} of {needed}.")
-            .because(LAST_VOTE).by(&[Rule::HotStuffVotesInTimeouts]),
+            .because(LAST_VOTE)
+            .by(&[Rule::HotStuffVotesInTimeouts]),
         Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
             .says("{node} has a quorum's timeouts for view {view}; their highest certificate is of view {highest}.")
             .detail("{node}: a quorum has given view {view} up")
-            .because(TIMEOUT).by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
+            .because(TIMEOUT)
+            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
         Event::FetchBegan { block, view, from } => with!(out, block, view, from)
             .says("{node} lacks block {block}, certified in view {view}, and asked {from} for it.")
             .detail("{node} asked {from} for block {block}")

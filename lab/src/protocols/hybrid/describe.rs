@@ -75,14 +75,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Alarmed { count, needed } => with!(out, count, needed)
             .says("{node} raised an alarm: that makes {count}, and {needed} end the two rounds.")
             .headline("{node} raised an alarm: {count} of {needed}")
-            .because(ALARM).by(&[Rule::HybridAlarmsOfSeveral]),
+            .because(ALARM)
+            .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::AlarmHeard { from, count, needed } => with!(out, from, count, needed)
             .says("{node} received the alarm of {from}: that makes {count}, and {needed} end the two rounds.")
-            .because(ALARM).by(&[Rule::HybridAlarmsOfSeveral]),
+            .because(ALARM)
+            .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::Stopped { reason } => {
             out.says("{node} ends its part in the two rounds: {reason}.")
                 .headline("{node} ended its part in the two rounds")
-                .because(STOPPED).by(&[Rule::HybridStopEndsAcks])
+                .because(STOPPED)
+                .by(&[Rule::HybridStopEndsAcks])
                 .role(RoleCause::Change);
             match reason {
                 StopReason::Alarms(by) => with!(out, by).reason("{by} raised alarms"),
@@ -92,11 +95,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::StopHeard { from, shows, count, needed } => with!(out, from, count, needed, shows = certificate(*shows))
             .says("{node} has the stop statement of {from}, which shows {shows}: {count} of {needed}.")
-            .because(STOPPED).by(&[Rule::HybridStopEndsAcks]),
+            .because(STOPPED)
+            .by(&[Rule::HybridStopEndsAcks]),
         Event::Opened { by, goes_on } => with!(out, by, start = certificate(*goes_on))
             .says("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
             .headline("{node} knows what PBFT begins with")
-            .because(OPENED).by(&[Rule::HybridOpeningHoldsStatements]),
+            .because(OPENED)
+            .by(&[Rule::HybridOpeningHoldsStatements]),
         Event::Switched { last, held } => with!(out, last)
             .clause("waits", if *held { "; no peer has that state, so it waits for a later one" } else { "" })
             .says("{node} goes on with PBFT after index {last}{waits}.")
@@ -107,7 +112,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Returned { era, last } => with!(out, era, last)
             .says("{node} is back in two rounds (return {era}) and goes on after index {last}.")
             .headline("{node} is back in two rounds after index {last}")
-            .because(RETURNED).by(&[Rule::HybridReturnFromProven])
+            .because(RETURNED)
+            .by(&[Rule::HybridReturnFromProven])
             .role(RoleCause::Change)
             .mark(MarkKind::Return),
         Event::ChangeWaits { until: Until::Calm } => out
@@ -158,25 +164,30 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
             .says("{node}, the leader of term {term}, put {requests} at sequence number {sequence}.")
             .detail("{node} puts {requests} at {sequence}")
-            .because(ONE_HISTORY).by(&[Rule::HybridOneHashPerIndex])
+            .because(ONE_HISTORY)
+            .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 0),
         Event::LinkAccepted { term, sequence, .. } => with!(out, term, sequence)
             .says("{node} accepted the leader's batch for sequence number {sequence} in term {term}.")
-            .because(ONE_HISTORY).by(&[Rule::HybridOneHashPerIndex])
+            .because(ONE_HISTORY)
+            .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 1),
         Event::LinkRefused { term, sequence, .. } => with!(out, term, sequence)
             .says("{node} refused the leader's batch for sequence number {sequence} in term {term}.")
             .headline("{node} refuses the leader's batch for {sequence}")
-            .because(ONE_HISTORY).by(&[Rule::HybridOneHashPerIndex]),
+            .because(ONE_HISTORY)
+            .by(&[Rule::HybridOneHashPerIndex]),
         Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
             .says("{node} holds a prepare certificate of term {term} up to {sequence}: {by} have that history.")
             .detail("{node}: {sequence} is prepared")
-            .because(PREPARED).by(&[Rule::HybridQuorum])
+            .because(PREPARED)
+            .by(&[Rule::HybridQuorum])
             .step(&BATCH, *term, sequence.0, 2),
         Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
             .says("{node} committed all batches up to {sequence}: {by} named the prepare certificate in term {term}.")
             .detail("{node}: {sequence} is committed")
-            .because(COMMITTED).by(&[Rule::HybridTwoRounds])
+            .because(COMMITTED)
+            .by(&[Rule::HybridTwoRounds])
             .cites("Hybrid, 1; Revisiting Fast Practical BFT")
             .step(&BATCH, *term, sequence.0, 3)
             .proves(Proof::BatchesThrough(*sequence, BY_NAMES))
@@ -184,23 +195,29 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::Executed { sequence, entries, last } => {
             pbft::executed(*sequence, *entries, *last, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
         }
-        Event::CaughtUp { sequence, from } => pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds]),
+        Event::CaughtUp { sequence, from } => {
+            pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
+        }
         Event::Wished { term, .. } => with!(out, term)
             .says("{node} asks for term {term}.")
             .headline("{node} asks for term {term}")
-            .because(WISH).by(&[Rule::HybridWishesOfSeveral])
+            .because(WISH)
+            .by(&[Rule::HybridWishesOfSeveral])
             .succession(Succession::GaveUp),
         Event::TermAdopted { from, to } => with!(out, from, term = to)
             .says("{node} left term {from} for term {term}.")
-            .because(VOTE).by(&[Rule::HybridVoteShowsCertificate])
+            .because(VOTE)
+            .by(&[Rule::HybridVoteShowsCertificate])
             .role(RoleCause::Change),
         Event::VoteCounted { term, from, count, needed } => with!(out, term, from, count, needed)
             .says("{node} counts the vote of {from} for term {term}: {count} of {needed}.")
-            .because(VOTE).by(&[Rule::HybridVoteShowsCertificate]),
+            .because(VOTE)
+            .by(&[Rule::HybridVoteShowsCertificate]),
         Event::TermEntered { term, leader, .. } => {
             with!(out, term, leader)
                 .says("{node} takes part in term {term}, which {leader} leads.")
-                .because(ENTERED).by(&[Rule::HybridGoesOnFromHighest])
+                .because(ENTERED)
+                .by(&[Rule::HybridGoesOnFromHighest])
                 .role(RoleCause::Change)
                 .succession(Succession::TurnOf(*leader));
             match *leader == out.node {
@@ -227,9 +244,10 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::AskedForMissing { committed } => with!(out, sequence = committed)
             .says("{node} has committed up to sequence number {sequence} and asks for what it lacks.")
             .because(RETRY),
-        Event::Stopped { .. } => {
-            out.says("{node} has stopped: it acknowledges nothing more in this instance.").because(STOPPED).by(&[Rule::HybridStopEndsAcks])
-        }
+        Event::Stopped { .. } => out
+            .says("{node} has stopped: it acknowledges nothing more in this instance.")
+            .because(STOPPED)
+            .by(&[Rule::HybridStopEndsAcks]),
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, .. } => with!(out, from).says("{node} ignored a message of {from}.").because(RETRY),
     };

@@ -70,7 +70,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
             .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends prepare.")
-            .because(ONE_DIGEST).by(&[Rule::PbftOneDigestPerSlot])
+            .because(ONE_DIGEST)
+            .by(&[Rule::PbftOneDigestPerSlot])
             .shows("view", view)
             .shows("n", sequence)
             .shows("d", hash)
@@ -80,31 +81,39 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
                 .headline("{node} refuses the pre-prepare for {sequence}");
             match reason {
-                Refusal::OtherDigest { accepted } => {
-                    with!(out, accepted).reason("it has accepted another batch, {accepted}").because(ONE_DIGEST).by(&[Rule::PbftOneDigestPerSlot])
-                }
+                Refusal::OtherDigest { accepted } => with!(out, accepted)
+                    .reason("it has accepted another batch, {accepted}")
+                    .because(ONE_DIGEST)
+                    .by(&[Rule::PbftOneDigestPerSlot]),
                 Refusal::LogTime => out.reason("its log time is implausible").because(LOG_TIME),
                 Refusal::Malformed => out.reason("the batch is malformed").cites("PBFT §4.2"),
-                Refusal::Decided => out.reason("another batch is committed there").because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
+                Refusal::Decided => out
+                    .reason("another batch is committed there")
+                    .because(COMMITTED)
+                    .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
             }
         }
         Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed, have = by.len())
             .says("Sequence number {sequence} is prepared at {node} in view {view}: {have} of {needed} agree ({by}).")
             .detail("{node}: {sequence} is prepared")
-            .because(PREPARED).by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
+            .because(PREPARED)
+            .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
             .shows("d", hash)
             .shows("needed", needed)
             .step(&SLOT, *view, sequence.0, 2),
         Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
             .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
             .detail("{node}: {sequence} is committed")
-            .because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
+            .because(COMMITTED)
+            .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 3)
             .proves(Proof::Batch(*sequence, BY_COMMITS))
             .signed(by, "commits of {have} of {of}"),
         Event::Executed { sequence, entries, last } => executed(*sequence, *entries, *last, out).because(EXECUTED),
-        Event::CaughtUp { sequence, from } => caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
+        Event::CaughtUp { sequence, from } => {
+            caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
+        }
         Event::CheckpointTaken { sequence, index, snapshot } => with!(out, sequence, index)
             .says("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT)
@@ -117,18 +126,23 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
             .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
             .headline("{node} fetches the state at {sequence} from {from}")
-            .because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]),
-        Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence),
+            .because(TRANSFER)
+            .by(&[Rule::PbftSnapshotMatchesProof]),
+        Event::TransferSpoilt { sequence, by } => {
+            bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
+        }
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
             .headline("{node} took over the state at {sequence}")
-            .because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]),
+            .because(TRANSFER)
+            .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
             .says(match attempts {
                 0 => "{node} waits {timeout} for its oldest request.",
                 _ => "{node} waits {timeout} for its oldest request, after {attempts} view changes in a row.",
             })
-            .because(TIMER).by(&[Rule::PbftTimerGrows]),
+            .because(TIMER)
+            .by(&[Rule::PbftTimerGrows]),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
                 .says("{node} left view {from} for view {to}: {reason}.")
@@ -136,25 +150,31 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .role(RoleCause::Change)
                 .succession(Succession::GaveUp);
             match reason {
-                ViewChangeReason::RequestWaited(span) => {
-                    with!(out, span).reason("a request had waited {span}").because(TIMER).by(&[Rule::PbftTimerGrows]).cites("PBFT §4.4")
-                }
-                ViewChangeReason::NewViewMissing(span) => {
-                    with!(out, span).reason("the new view had not begun within {span}").because(TIMER).by(&[Rule::PbftTimerGrows])
-                }
-                ViewChangeReason::OthersLeft { others } => {
-                    with!(out, others).reason("{others} others had left it").because(JOIN).by(&[Rule::PbftJoinViewChange])
-                }
+                ViewChangeReason::RequestWaited(span) => with!(out, span)
+                    .reason("a request had waited {span}")
+                    .because(TIMER)
+                    .by(&[Rule::PbftTimerGrows])
+                    .cites("PBFT §4.4"),
+                ViewChangeReason::NewViewMissing(span) => with!(out, span)
+                    .reason("the new view had not begun within {span}")
+                    .because(TIMER)
+                    .by(&[Rule::PbftTimerGrows]),
+                ViewChangeReason::OthersLeft { others } => with!(out, others)
+                    .reason("{others} others had left it")
+                    .because(JOIN)
+                    .by(&[Rule::PbftJoinViewChange]),
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
             .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for its own view.")
-            .because(VIEW_CHANGE).by(&[Rule::PbftViewChangeKeepsPrepared]),
+            .because(VIEW_CHANGE)
+            .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
             .clause("again", if through > after { "orders again up to {through}" } else { "orders nothing again" })
             .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
-            .because(NEW_VIEW).by(&[Rule::PbftNewViewFollows]),
+            .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows]),
         Event::NewViewRefused { view, reason } => with!(out, view)
             .reason(match reason {
                 NewViewRefusal::ViewChanges => "its view changes are not those of a quorum for this view",
@@ -162,7 +182,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             })
             .says("{node} refused the new view {view}: {reason}.")
             .headline("{node} refused the new view {view}")
-            .because(NEW_VIEW).by(&[Rule::PbftNewViewFollows]),
+            .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows]),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
             .clause("lacks", if *missing == 0 { "" } else { ", and it lacks the batches of {missing}" })
             .says(
@@ -170,7 +191,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                  ordered again{lacks}.",
             )
             .detail("{node} takes part in view {view}")
-            .because(NEW_VIEW).by(&[Rule::PbftNewViewFollows])
+            .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows])
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
