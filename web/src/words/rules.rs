@@ -91,7 +91,7 @@ pub fn search(search: &Search) -> String {
         Phase::Nothing if search.off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
             format!("{nothing} No witness exists either: the cluster gets slower, but it goes on.")
         }
-        Phase::Nothing => format!("{nothing} No witness exists either: simulated liars cannot make this attack."),
+        Phase::Nothing => format!("{nothing} No witness exists either: only a unit test shows the attack."),
         Phase::Unfetched if search.runs == 0 => UNFETCHED.into(),
         Phase::Unfetched => format!("{nothing} {UNFETCHED}"),
     }
@@ -156,6 +156,12 @@ pub fn origin(pin: &Pin) -> String {
             counted(runs, "run")
         ),
     };
+    // Several protocols share some rules, and the witness runs one of them.
+    if let (Origin::Witness { .. }, Some(scenario)) = (pin.origin, pin.scenario.parsed())
+        && pin.blamed.iter().any(|rule| !rule.name().starts_with(scenario.protocol.name()))
+    {
+        text = format!("{text} It runs {}.", scenario.protocol.presentation().title);
+    }
     let masks = pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).map(|rule| rule.name());
     let masks = joined(masks, " and ");
     if !masks.is_empty() {

@@ -14,6 +14,7 @@
 mod access;
 mod attached;
 mod board;
+mod breaking;
 mod captions;
 mod cluster;
 mod download;

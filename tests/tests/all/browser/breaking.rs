@@ -1,0 +1,31 @@
+//! Does a switch lead to a run that breaks, in the browser's worker?
+
+use super::cluster::text;
+use super::{Look, browse};
+
+const ORIGIN: &str = "return document.querySelector('[data-testid=pin]')?.dataset.origin";
+
+#[test]
+fn a_rule_is_switched_off_in_the_list_and_the_page_plays_a_run_that_breaks() {
+    browse(Look::WIDE, async |page, server| {
+        page.open(&format!("{}#without=raft.majority-quorum", server.page)).await;
+        page.click("open-rules").await;
+        page.click_on("#rules [data-rule='raft.majority-quorum']").await;
+        page.click_on("#rules [data-rule='raft.up-to-date-check']").await;
+        page.click("find-from-list").await;
+        // The first seed breaks, so the result does not depend on the machine's speed.
+        page.wait_for(&format!("{ORIGIN} === 'search'")).await;
+        assert!(text(page, "[data-testid=pin]").await.contains("Leader completeness"));
+
+        page.click("play-witness").await;
+        page.wait_for(&format!("{ORIGIN} === 'witness' && !document.querySelector('.computing')")).await;
+        page.wait_for("return document.querySelector('.app.playing, .breaking.reached') !== null").await;
+        page.click_on(".breaking .doing button").await;
+        page.wait_for("return document.querySelector('.breaking.reached') !== null").await;
+        assert!(text(page, "[data-testid=checks] .bad").await.contains("Leader completeness"));
+        page.screenshot("wide-dark-breaking").await;
+
+        page.click_on(".breaking [role=switch]").await;
+        page.wait_for("return document.querySelector('.breaking, [data-testid=checks] .bad') === null").await;
+    });
+}
