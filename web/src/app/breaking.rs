@@ -6,13 +6,29 @@ use super::App;
 use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{Breaking, Chore};
+use crate::parts::bar;
+use crate::parts::icons::Icon;
 use crate::parts::part::part;
 use crate::parts::rules::{self, StripProps, Switches};
+use crate::words;
 
 impl App {
     /// The switches of the open run.
     pub(super) fn switches(&self) -> Switches {
         Switches { scenario: self.model.scenario.clone(), movable: self.model.has_switches(), on: self.on.clone() }
+    }
+
+    /// The button of the tool bar that opens the list of rules.
+    pub(super) fn rules_button(&self) -> Html {
+        let button = |(): &()| {
+            bar::tool(
+                Icon::Switch,
+                words::rules::RULES,
+                "open-rules",
+                Callback::from(|_| js::dialog::open(rules::LIST)),
+            )
+        };
+        html! { if self.model.has_switches() { { part((), button) } } }
     }
 
     /// The strip below the stage, and the list of rules.

@@ -88,8 +88,6 @@ pub struct Model {
     pub has_two: bool,
     /// The note attached to a share link.
     pub note: String,
-    /// Whether the theme is dark.
-    pub dark: bool,
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
     /// The temporary notice.
@@ -212,8 +210,6 @@ pub enum Action {
     Views(Views),
     /// Open or close a sheet.
     Sheet(Option<Sheet>),
-    /// Switch the theme.
-    ToggleTheme,
     /// Do something to the cluster, at the cursor.
     Act(Command),
     /// Switch a rule, or search for a run that breaks.
@@ -277,11 +273,6 @@ pub enum Effect {
     ShowAnswer,
     /// Store the learner's progress in each lesson.
     KeepProgress(String),
-    /// Store the theme.
-    KeepTheme {
-        /// Dark or light.
-        dark: bool,
-    },
 }
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
@@ -295,7 +286,7 @@ const NARRATION_MS: f64 = 1_500.0;
 impl Model {
     /// A page without a run.
     #[must_use]
-    pub fn new(offers: Offers, dark: bool, pace: Pace) -> Self {
+    pub fn new(offers: Offers, pace: Pace) -> Self {
         let live = !offers.past;
         Self {
             cursor: Cursor::default(),
@@ -319,7 +310,6 @@ impl Model {
             blank: false,
             has_two: true,
             note: String::new(),
-            dark,
             pace,
             notice: None,
             window: None,
@@ -440,10 +430,6 @@ impl Model {
             Action::Split => return self.split(),
             Action::Views(views) => self.views = views,
             Action::Sheet(sheet) => self.sheet = sheet,
-            Action::ToggleTheme => {
-                self.dark = !self.dark;
-                return vec![Effect::KeepTheme { dark: self.dark }];
-            }
             Action::Act(command) => return self.act(command),
             Action::Break(action) => return self.break_it(action),
             Action::Undo => return self.travel(true),

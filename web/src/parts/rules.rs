@@ -83,7 +83,7 @@ pub fn list(switches: &Switches) -> Html {
                 <div role="group" aria-label={*topic}><h3>{ *topic }</h3><div>{ for rules.iter().map(|said| switches.switch(said.0, true)) }</div></div>
             }) }</div>
             <div class="foot">
-                if !scenario.rules_off.is_empty() { <b>{ words::button(scenario.rules_off.len()) }</b> }
+                if !scenario.rules_off.is_empty() { <b>{ words::off(scenario.rules_off.len()) }</b> }
                 <button class="primary" data-testid="find-from-list" onclick={find}>{ words::FIND }</button>
             </div>
         </div></dialog>

@@ -50,10 +50,10 @@ pub fn says(rule: Rule) -> (&'static str, &'static str) {
     said.map_or((rule.name(), ""), |(_, sentence, section)| (sentence, section))
 }
 
-/// The button that opens the list, while so many rules are off.
+/// How many rules are off.
 #[must_use]
-pub fn button(off: usize) -> String {
-    if off == 0 { RULES.into() } else { format!("{} off", counted(off, "rule")) }
+pub fn off(count: usize) -> String {
+    format!("{} off", counted(count, "rule"))
 }
 
 /// The heading of the list.
