@@ -59,6 +59,7 @@ impl App {
     fn tools(&self) -> Html {
         html! {
             <>
+                { self.rules_button() }
             </>
         }
     }
@@ -73,6 +74,7 @@ impl App {
                 }
                 self.wanted = Some(selector);
             }
+            Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
             Some(Command::Help) => self.help = js::shell::help_place(),
             Some(Command::Embed) => {
                 let model = &self.model;

@@ -23,6 +23,7 @@ pub mod own;
 pub mod pages;
 pub mod part;
 pub mod picker;
+pub mod rules;
 pub mod search;
 pub mod stage;
 pub mod steps;
