@@ -3,6 +3,9 @@
 //! Pure geometry, which the components under `parts` draw. Most of it is shared with figures.
 
 pub mod board;
+#[cfg(test)]
+mod geometry_tests;
+pub mod glide;
 pub mod room;
 
-pub use quorumscope_figure::scene::{geometry, glyph, lanes, layout, motion, ring, ruler, table};
+pub use quorumscope_figure::scene::{geometry, glyph, lanes, layout, motion, ring, ruler, sides, table};
