@@ -196,7 +196,7 @@ fn ground(props: &RestProps) -> Html {
     canvas(&props.cluster.ground(&props.view, props.selection), &selects(&props.on))
 }
 
-fn nodes(RestProps { cluster, selection, tool, on, .. }: &RestProps) -> Html {
+fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Html {
     let (choosing, chosen) = match tool {
         Tool::Partition(chosen) => (true, chosen.iter().copied().collect()),
         Tool::Select => (false, Vec::new()),
@@ -205,10 +205,7 @@ fn nodes(RestProps { cluster, selection, tool, on, .. }: &RestProps) -> Html {
         Selection::Node(node) if choosing => Action::Choose(node),
         other => Action::Select(Some(other)),
     });
-    canvas(
-        &cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(props.view.era())) }),
-        &on,
-    )
+    canvas(&cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(view.era())) }), &on)
 }
 
 /// What changes with every frame, below the nodes. Each kind has its own group, so that messages keep their elements.
