@@ -1,0 +1,85 @@
+// Starts a browser through its WebDriver server. Playwright cannot drive a distribution's own Firefox or WebKit.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** What does not come within this time does not come. */
+const PATIENCE_MS = 60_000;
+/** The key under which WebDriver names an element. */
+const ELEMENT = "element-6066-11e4-a52e-4f735466cecf";
+
+/** Each engine's command and capabilities. WebKitGTK has no headless mode, so it gets a virtual screen. */
+export const ENGINES = {
+  firefox: [["geckodriver"], { "moz:firefoxOptions": { args: ["-headless"] } }],
+  webkit: [["xvfb-run", "--auto-servernum", "--server-args=-screen 0 1600x1100x24", "WebKitWebDriver"], {}],
+  chromium: [["chromedriver"], { "goog:chromeOptions": { args: ["--headless", "--no-sandbox", "--disable-gpu"] } }],
+};
+
+async function freePort() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return port;
+}
+
+/** Tries until an attempt gives a truthy value, and returns that. */
+async function patiently(what, attempt) {
+  let last = "it is not so";
+  for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(100)) {
+    const value = await attempt().catch((error) => void (last = error.message));
+    if (value) return value;
+  }
+  throw new Error(`${what}: ${last}`);
+}
+
+/** Opens a window of an engine. Call `close` to end the browser and its driver. */
+export async function open(engine) {
+  const [[program, ...options], alwaysMatch] = ENGINES[engine];
+  const port = await freePort();
+  // Its own process group, so that one signal also ends the screen and the browser.
+  const driver = spawn(program, [...options, `--port=${port}`], { stdio: "ignore", detached: true });
+  await once(driver, "spawn").catch(() => Promise.reject(new Error(`${program} is not installed; see CONTRIBUTING.md`)));
+  const stop = () => driver.exitCode === null && process.kill(-driver.pid);
+  process.once("exit", stop);
+
+  let base = `http://127.0.0.1:${port}`;
+  async function ask(path, body, method = body ? "POST" : "GET") {
+    const response = await fetch(base + path, { method, body: JSON.stringify(body), signal: AbortSignal.timeout(2 * PATIENCE_MS) });
+    const { value } = await response.json();
+    if (!response.ok) throw new Error(`${value.error}: ${value.message}`);
+    return value;
+  }
+  await patiently(`the driver of ${engine} starts`, () => ask("/status"));
+  const { sessionId, capabilities } = await ask("/session", { capabilities: { alwaysMatch } });
+  base += `/session/${sessionId}`;
+  await ask("/window/rect", { width: 1440, height: 1000 });
+
+  const run = (script, ...args) => ask("/execute/sync", { script: `return (${script})(...arguments)`, args });
+  const act = (selector, action, body) =>
+    patiently(`${action} ${selector}`, async () => {
+      const element = await ask("/element", { using: "css selector", value: selector });
+      await ask(`/element/${element[ELEMENT]}/${action}`, body);
+      return true;
+    });
+  return {
+    version: capabilities.browserVersion,
+    /** Runs a function in the page. */
+    run,
+    /** Runs it until it returns a truthy value. */
+    until: (what, script, ...args) => patiently(what, () => run(script, ...args)),
+    /** Loads an address anew, even if only its fragment differs. */
+    visit: (url) => ask("/url", { url: "about:blank" }).then(() => ask("/url", { url })),
+    reload: () => ask("/refresh", {}),
+    click: (selector) => act(selector, "click", {}),
+    press: (value) => ask("/actions", { actions: [{ type: "key", id: "keys", actions: ["keyDown", "keyUp"].map((type) => ({ type, value })) }] }),
+    screenshot: async () => Buffer.from(await ask("/screenshot"), "base64"),
+    async close() {
+      await ask("", undefined, "DELETE").catch(() => {});
+      process.off("exit", stop);
+      stop();
+    },
+  };
+}
